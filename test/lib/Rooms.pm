@@ -16,7 +16,7 @@ use Mutants qw(read_file);
 our @EXPORT_OK = qw(@ROOMS includes read_file);
 
 our @ROOMS = qw(common raft protocol resource ipc transport storage replication cluster
-  workers api admin);
+  workers api etcd_api admin);
 
 # The includes of a file: { line, is_system, header }
 sub includes

@@ -1,6 +1,6 @@
 /*-------------------------------------------------------------------------
  *
- * etcd_changes.c
+ * watch.c
  *	  store_internal.etcd_changes(): what changed of the keys, or else what changes next.
  *
  * Like store.watch(): a call reads the history after a revision, or waits for the
@@ -11,7 +11,7 @@
  *-------------------------------------------------------------------------
  */
 #include "api/api.h"
-#include "api/etcd.h"
+#include "etcd_api/call.h"
 #include "api/statement_snapshot.h"
 
 #include "catalog/pg_type.h"

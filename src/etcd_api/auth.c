@@ -1,6 +1,6 @@
 /*-------------------------------------------------------------------------
  *
- * etcd_rights.c
+ * auth.c
  *	  Which calls of etcd's API a role may make.
  *
  * The etcd endpoint has one session for many clients, so the role belongs to the call
@@ -11,7 +11,7 @@
  *-------------------------------------------------------------------------
  */
 #include "api/api.h"
-#include "api/etcd.h"
+#include "etcd_api/call.h"
 
 #include "access/htup_details.h"
 #include "catalog/pg_authid.h"

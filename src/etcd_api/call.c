@@ -1,6 +1,6 @@
 /*-------------------------------------------------------------------------
  *
- * etcd.c
+ * call.c
  *	  What calls of etcd's API do, and what they are answered.
  *
  * What changes something becomes a command in the log, and its answer comes from the apply
@@ -12,7 +12,7 @@
  *-------------------------------------------------------------------------
  */
 #include "api/api.h"
-#include "api/etcd.h"
+#include "etcd_api/call.h"
 #include "api/write.h"
 
 #include "common/clock.h"

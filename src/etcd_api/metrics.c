@@ -1,6 +1,6 @@
 /*-------------------------------------------------------------------------
  *
- * etcd_endpoint.c
+ * metrics.c
  *	  What the program store-etcd tells this server, and asks it for /metrics.
  *
  * Copyright (c) 2026, store contributors
@@ -8,7 +8,7 @@
  *-------------------------------------------------------------------------
  */
 #include "api/api.h"
-#include "api/etcd.h"
+#include "etcd_api/call.h"
 
 #include "common/stats.h"
 #include "ipc/endpoint_status.h"

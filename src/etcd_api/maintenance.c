@@ -1,6 +1,6 @@
 /*-------------------------------------------------------------------------
  *
- * etcd_maintenance.c
+ * maintenance.c
  *	  What clients of etcd learn of the cluster, and may do to it.
  *
  * Copyright (c) 2026, store contributors
@@ -8,7 +8,7 @@
  *-------------------------------------------------------------------------
  */
 #include "api/api.h"
-#include "api/etcd.h"
+#include "etcd_api/call.h"
 
 #include "commands/dbcommands.h"
 #include "common/clock.h"

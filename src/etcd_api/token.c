@@ -1,6 +1,6 @@
 /*-------------------------------------------------------------------------
  *
- * etcd_token.c
+ * token.c
  *	  Tokens for clients of etcd that logged in with a password.
  *
  * A token says for which role it is, and until when, and is signed: ROLE.END.SIGNATURE,
@@ -11,7 +11,7 @@
  *-------------------------------------------------------------------------
  */
 #include "api/api.h"
-#include "api/etcd.h"
+#include "etcd_api/call.h"
 
 #include "common/compat.h"
 #include "common/hmac.h"

@@ -17,7 +17,7 @@
  *-------------------------------------------------------------------------
  */
 #include "api/api.h"
-#include "api/etcd.h"
+#include "etcd_api/call.h"
 #include "api/row_builder.h"
 #include "api/write.h"
 

@@ -1,6 +1,6 @@
 /*-------------------------------------------------------------------------
  *
- * etcd_calls.c
+ * batch.c
  *	  etcd_call(), etcd_calls() of schema store_internal: calls of etcd's API, their messages
  *	  as bytes.
  *
@@ -13,7 +13,7 @@
  *-------------------------------------------------------------------------
  */
 #include "api/api.h"
-#include "api/etcd.h"
+#include "etcd_api/call.h"
 
 #ifdef __GLIBC__
 #include <malloc.h>
