@@ -6,7 +6,8 @@
 
 EXTENSION = store
 MODULE_big = store
-DATA = $(sort $(wildcard sql/*.sql))
+DATA_built = sql/store--0.1--0.2.sql
+DATA = $(filter-out $(DATA_built),$(sort $(wildcard sql/*.sql)))
 
 RAFT_OBJS = $(patsubst %.c,%.o,$(sort $(wildcard src/raft/*.c)))
 SERVER_OBJS = $(patsubst %.c,%.o,$(filter-out src/raft/% src/etcd/%,\
@@ -65,6 +66,9 @@ ISOLATION_TESTDB = postgres
 
 src/admin/status.o src/admin/status.bc build/newer/admin/status.o: store.control
 
+$(DATA_built): $(sort $(wildcard sql/parts/*.sql))
+	cat $^ >$@
+
 src/raft/%.o: src/raft/%.c
 	$(CC) $(RAFT_CFLAGS) -MMD -MP -c -o $@ $<
 
@@ -96,9 +100,7 @@ endif
 -include $(wildcard $(OBJS:.o=.d) $(ETCD_OBJS:.o=.d))
 
 # Targets of the tests that need no server: raft-sim, unit-test and others.
--include $(wildcard test/raft/*.mk test/unit/*.mk test/fuzz/*.mk test/watch/*.mk \
-	test/upgrade/*.mk test/torture/*.mk test/dear_calls/*.mk test/etcd/*.mk \
-	test/kubernetes/*.mk test/languages/*.mk)
+-include $(sort $(wildcard test/*/*.mk contrib/*/*.mk))
 
 # TAP tests start servers of their own with what is installed in $(bindir).
 # The longest ones come first, so that nobody waits for one of them at the end.
@@ -139,7 +141,7 @@ check-style:
 	scripts/check-style
 
 check-symbols: store$(DLSUFFIX)
-	scripts/check-symbols store$(DLSUFFIX) $(DATA)
+	scripts/check-symbols store$(DLSUFFIX) $(DATA) $(DATA_built)
 
 .PHONY: help
 help:

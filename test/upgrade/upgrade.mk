@@ -3,7 +3,7 @@
 # beside this one.
 
 NEWER_OBJS = $(SERVER_OBJS:src/%=build/newer/%)
-NEWER_FLAGS = $(SERVER_INCLUDES) -DCOMMAND_VERSION=2 -U_FORTIFY_SOURCE -O0
+NEWER_FLAGS = $(SERVER_INCLUDES) -DCOMMAND_VERSION=3 -U_FORTIFY_SOURCE -O0
 
 # "make tap" knows the programs of a private root, which have no headers beside
 # them.  They come from where PGXS does.
@@ -22,7 +22,7 @@ build/newer/protocol/command.o: build/newer/command.c
 
 build/newer/command.c: src/protocol/command.c
 	@$(MKDIR_P) $(@D)
-	sed 's/\[COMMAND_TXN\] = 1/[COMMAND_TXN] = 2/' $< >$@
+	sed 's/\[COMMAND_TXN\] = 1/[COMMAND_TXN] = 3/' $< >$@
 	! cmp -s $< $@
 
 build/newer/store$(DLSUFFIX): $(NEWER_OBJS) $(RAFT_OBJS)
