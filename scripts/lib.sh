@@ -45,6 +45,17 @@ as_root()
 	fi
 }
 
+# The major version of the server whose pg_config is $1.
+major_version()
+{
+	"$1" --version | sed 's/[^0-9]*\([0-9]*\).*/\1/'
+}
+
+apt_offers()
+{
+	[ -n "$(apt-cache show "$1" 2>/dev/null)" ]
+}
+
 # The newest installed server of version 15 or later with what it takes to
 # build against it; prints its pg_config.
 find_pg_config()
@@ -54,7 +65,7 @@ find_pg_config()
 	for candidate in ${PG_CONFIG:-} \
 		$(ls -d /usr/lib/postgresql/*/bin/pg_config 2>/dev/null | sort -t/ -k5,5nr); do
 		candidate=$(command -v "$candidate") || continue
-		version=$("$candidate" --version | sed 's/[^0-9]*\([0-9]*\).*/\1/')
+		version=$(major_version "$candidate")
 		if [ "$version" -ge 15 ] &&
 			[ -x "$("$candidate" --bindir)/postgres" ] &&
 			[ -e "$("$candidate" --pgxs)" ] &&
@@ -66,11 +77,18 @@ find_pg_config()
 	return 1
 }
 
-# The distribution's packages that are missing, one a line.
+# The distribution's packages that are missing, one a line.  Arguments name
+# additional packages.
 missing_packages()
 {
-	local version
+	local version name
 
+	if command -v dpkg-query >/dev/null; then
+		for name; do
+			[ "$(dpkg-query -W -f '${db:Status-Status}' "$name" 2>/dev/null)" = installed ] ||
+				say "$name"
+		done
+	fi
 	command -v gcc >/dev/null && command -v make >/dev/null || say build-essential
 	perl -MIPC::Run -e 1 2>/dev/null || say libipc-run-perl
 	command -v prove >/dev/null || say perl
@@ -106,14 +124,15 @@ ensure_packages()
 	local version
 	local -a packages apt
 
-	[ -n "$(missing_packages)" ] || return 0
+	[ -n "$(missing_packages "$@")" ] || return 0
 	command -v apt-get >/dev/null ||
 		die "missing, and this is no Debian or Ubuntu: $(missing_packages | tr '\n' ' ')"
-	apt=(env DEBIAN_FRONTEND=noninteractive apt-get -q -y -o Acquire::Retries=3)
+	apt=(env DEBIAN_FRONTEND=noninteractive apt-get -q -y -o Acquire::Retries=3
+		-o DPkg::Lock::Timeout=120)
 
 	say "Fetching the package lists"
 	as_root "${apt[@]}" update >/dev/null
-	mapfile -t packages < <(missing_packages)
+	mapfile -t packages < <(missing_packages "$@")
 	say "Installing ${packages[*]}"
 	for version in "${packages[@]}"; do
 		case $version in
@@ -135,7 +154,7 @@ ensure_packages()
 		trap - EXIT
 	fi
 	packages=()
-	mapfile -t packages < <(missing_packages)
+	mapfile -t packages < <(missing_packages "$@")
 	[ ${#packages[@]} -eq 0 ] || die "still missing after installation: ${packages[*]}"
 }
 

@@ -1,0 +1,148 @@
+# shellcheck shell=bash
+#
+# tools.sh
+#	  Test tools that the distribution lacks: Python linters, a recent Go, and
+#	  other builds of PostgreSQL.
+#
+# Sourced after lib.sh.  Each tool is installed once into $STORE_CACHE, where the
+# unprivileged user can read it.  The cache can be deleted between runs.
+#
+# Copyright (c) 2026, store contributors
+
+if [ "$(id -u)" -eq 0 ]; then
+	: "${STORE_CACHE:=/var/cache/store-tests}"
+else
+	: "${STORE_CACHE:=${XDG_CACHE_HOME:-$HOME/.cache}/store-tests}"
+fi
+
+# Pinned, because new releases report new findings.
+RUFF_VERSION=0.17.8
+MYPY_VERSION=2.5.0
+PYTHON_LINTERS=ruff-$RUFF_VERSION-mypy-$MYPY_VERSION
+GO_VERSION=1.26
+
+is_cached()
+{
+	[ -e "$STORE_CACHE/$1/.complete" ]
+}
+
+# cached NAME COMMAND...: unless it is complete, create $STORE_CACHE/NAME by
+# running COMMAND with that directory as its last argument.
+cached()
+(
+	name=$1
+	shift
+	is_cached "$name" && return
+	umask 022
+	mkdir -p "$STORE_CACHE" && exec 9>"$STORE_CACHE/$name.lock" && flock 9 || return
+	is_cached "$name" && return
+
+	say "Installing $name in $STORE_CACHE" >&2
+	rm -rf "${STORE_CACHE:?}/$name"
+	if ! "$@" "$STORE_CACHE/$name" >"$STORE_CACHE/$name.log" 2>&1 </dev/null; then
+		tail -n 20 "$STORE_CACHE/$name.log" >&2
+		return 1
+	fi
+	touch "$STORE_CACHE/$name/.complete"
+)
+
+install_from_conda()
+{
+	if ! command -v micromamba >/dev/null; then
+		say "apt does not offer $1, and micromamba is not installed"
+		return 1
+	fi
+	micromamba create -q -y --override-channels -c conda-forge -p "$2" "$1"
+}
+
+install_python_linters()
+{
+	/usr/bin/python3 -m venv "$1" &&
+		"$1/bin/pip" install -q "ruff==$RUFF_VERSION" "mypy==$MYPY_VERSION"
+}
+
+# Print the directory that contains ruff and mypy.
+provide_python_linters()
+{
+	cached "$PYTHON_LINTERS" install_python_linters && say "$STORE_CACHE/$PYTHON_LINTERS/bin"
+}
+
+# An existing toolchain is copied, because it may be in a private home directory.
+install_go()
+{
+	local go
+
+	for go in go /usr/local/go/bin/go "/usr/lib/go-$GO_VERSION/bin/go"; do
+		if printf '%s\n' "go$GO_VERSION" "$("$go" env GOVERSION 2>/dev/null)" | sort -CV; then
+			cp -RL "$("$go" env GOROOT)" "$1" && chmod -R u+w,a+rX "$1"
+			return
+		fi
+	done
+	install_from_conda "go-nocgo=$GO_VERSION" "$1"
+}
+
+# Print the directory that contains go.
+provide_go()
+{
+	cached "go-$GO_VERSION" install_go && say "$STORE_CACHE/go-$GO_VERSION/bin"
+}
+
+# conda-forge's PGXS names the compiler that built it and lacks the Perl test
+# modules.  Those of the distribution's server also work with other versions.
+install_conda_postgresql()
+{
+	local pgxs=$2/lib/pgxs/src system
+
+	system=$(PG_CONFIG='' find_pg_config) &&
+		install_from_conda "postgresql=$1" "$2" &&
+		cp -RL "$(dirname "$("$system" --pgxs)")/../test/perl" "$pgxs/test/" &&
+		sed -i -E -e 's/^(CC\s*=).*/\1 gcc/; s/^(PROVE\s*=).*/\1 prove/' \
+			-e 's/^(with_llvm\s*=).*/\1 no/; s/ -Wmissing-variable-declarations//' \
+			-e "s|^libpq = |&-Wl,-rpath,$2/lib |" "$pgxs/Makefile.global"
+}
+
+# Unpack the distribution's source package $1 into ./source.  The package lists
+# are private, so the system needs no deb-src entries.
+fetch_source_package()
+{
+	local -a apt=(apt-get -q -o "Dir::Etc::SourceList=/dev/null" -o "Dir::Cache=$PWD"
+		-o "Dir::Etc::SourceParts=$PWD/sources" -o "Dir::State::Lists=$PWD/lists")
+
+	mkdir -p sources lists/partial source
+	cp /etc/apt/sources.list /etc/apt/sources.list.d/* sources/ 2>/dev/null
+	sed -i -e '/^deb-src /d; s/^deb /deb-src /; s/^Types:.*/Types: deb-src/' sources/*
+	"${apt[@]}" update			# may fail for third-party repositories
+	"${apt[@]}" source --download-only "$1" &&
+		tar -xf "$1"_*.orig.tar.bz2 -C source --strip-components=1 --no-same-owner
+}
+
+install_assert_postgresql()
+{
+	unset MAKEFLAGS MAKELEVEL	# PostgreSQL generates its headers only at level 0
+	mkdir -p "$1/build" && cd "$1/build" &&
+		fetch_source_package "postgresql-$(major_version "$(PG_CONFIG='' find_pg_config)")" &&
+		cd source &&
+		./configure --prefix="$1" --enable-cassert --enable-tap-tests --with-icu --with-lz4 \
+			--with-openssl --without-readline CFLAGS='-Og -g1' &&
+		make -s -j "$(nproc)" world-bin && make -s install-world-bin &&
+		rm -rf "$1/build"
+}
+
+# Print the pg_config of PostgreSQL $1: a major version, or "assert" for the
+# distribution's version built with assertions.
+provide_postgresql()
+{
+	local packaged=/usr/lib/postgresql/$1/bin/pg_config
+
+	if [ "$1" = assert ]; then
+		ensure_packages bison bzip2 flex libicu-dev liblz4-dev pkg-config zlib1g-dev >&2
+		cached postgresql-assert install_assert_postgresql || return
+	elif apt_offers "postgresql-server-dev-$1"; then
+		ensure_packages "postgresql-$1" "postgresql-server-dev-$1" >&2
+		say "$packaged"
+		return
+	else
+		cached "postgresql-$1" install_conda_postgresql "$1" || return
+	fi
+	say "$STORE_CACHE/postgresql-$1/bin/pg_config"
+}
