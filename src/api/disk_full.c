@@ -13,8 +13,8 @@
  *-------------------------------------------------------------------------
  */
 #include "api/api.h"
+#include "api/disk_full.h"
 #include "api/write.h"
-#include "storage/key_request.h"
 
 #include "resource/resource.h"
 #include "storage/row_policy.h"
@@ -53,8 +53,7 @@ makes_it_grow(const Command *command)
 			}
 			return false;
 		case COMMAND_KEYS:
-			return command->key_method == KEY_PUT || command->key_method == KEY_TXN ||
-				command->key_method == KEY_LEASE_GRANT;
+			return false;		/* decided by etcd_api/methods.c */
 		case COMMAND_CREATE:
 			return true;
 		default:
@@ -109,14 +108,21 @@ refuse_everywhere(void)
 }
 
 void
-api_check_room(const Command *command)
+api_require_space(CommandOp op)
 {
 	SpaceVerdict verdict = (SpaceVerdict) pg_atomic_read_u32(&progress->disk_space);
 
-	if (verdict == SPACE_ENOUGH || !makes_it_grow(command))
+	if (verdict == SPACE_ENOUGH)
 		return;
-	request_count_refusal(command->op, ERRCODE_DISK_FULL);
+	request_count_refusal(op, ERRCODE_DISK_FULL);
 	if (verdict == SPACE_LOW)
 		refuse_here();
 	refuse_everywhere();
+}
+
+void
+api_check_room(const Command *command)
+{
+	if (pg_atomic_read_u32(&progress->disk_space) != SPACE_ENOUGH && makes_it_grow(command))
+		api_require_space(command->op);
 }

@@ -11,39 +11,18 @@
  *-------------------------------------------------------------------------
  */
 #include "api/api.h"
-#include "etcd_api/call.h"
+#include "etcd_api/auth.h"
 
 #include "access/htup_details.h"
 #include "catalog/pg_authid.h"
-#include "catalog/pg_class.h"
 #include "common/compat.h"
 #include "ipc/endpoint_status.h"
 #include "miscadmin.h"
 #include "storage/key_policy.h"
 #include "storage/row_policy.h"
-#include "storage/table_writer.h"
 #include "utils/acl.h"
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
-
-void
-owner_enter(OwnerScope *scope)
-{
-	HeapTuple	tuple = SearchSysCache1(RELOID, ObjectIdGetDatum(table_oid("keys")));
-
-	if (!HeapTupleIsValid(tuple))
-		elog(ERROR, "could not find the keys of the store");
-	GetUserIdAndSecContext(&scope->caller, &scope->context);
-	SetUserIdAndSecContext(((Form_pg_class) GETSTRUCT(tuple))->relowner,
-						   scope->context | SECURITY_LOCAL_USERID_CHANGE);
-	ReleaseSysCache(tuple);
-}
-
-void
-owner_leave(const OwnerScope *scope)
-{
-	SetUserIdAndSecContext(scope->caller, scope->context);
-}
 
 /*
  * Refuse a client whose role can never be served, and tell operators, who meant to let it in.
@@ -94,8 +73,8 @@ check_can_act(const char *name, Oid role)
  * Find the role of a client by its name or token, which may be that of another role for
  * which the current one may act.
  */
-static const EtcdError *
-find_role(const char *name, Oid *role)
+const EtcdError *
+etcd_find_role(const char *name, Oid *role)
 {
 	bool		is_anonymous = name[0] == '\0';
 
@@ -217,96 +196,75 @@ may_txn(Oid role, const KeyTxn *txn)
  * ------------------------------------------------------------------------
  */
 
-static const EtcdError *
-judge_range(Oid role, Bytes request)
+const EtcdError *
+authorize_range(Oid role, const EtcdRequest *request)
 {
-	RangeRequest range;
-	const EtcdError *error = etcd_decode_range(request, &range);
-
-	return error || key_policy_admits(role, KEY_USE_READ, &range.range) ? error : &ETCD_DENIED;
+	return key_policy_admits(role, KEY_USE_READ, &request->range.range) ? NULL : &ETCD_DENIED;
 }
 
-static const EtcdError *
-judge_watch(Oid role, Bytes request)
+const EtcdError *
+authorize_watch(Oid role, const EtcdRequest *request)
 {
-	KeyRange	range;
-	const EtcdError *error = etcd_decode_watch(request, &range);
-
-	return error || key_policy_admits(role, KEY_USE_READ, &range) ? error : &ETCD_DENIED;
+	return key_policy_admits(role, KEY_USE_READ, &request->watch) ? NULL : &ETCD_DENIED;
 }
 
-static const EtcdError *
-judge_put(Oid role, Bytes request)
+const EtcdError *
+authorize_put(Oid role, const EtcdRequest *request)
 {
-	PutRequest	put;
-	const EtcdError *error = etcd_decode_put(request, &put);
-
-	return error || may_put(role, &put) ? error : &ETCD_DENIED;
+	return may_put(role, &request->put) ? NULL : &ETCD_DENIED;
 }
 
-static const EtcdError *
-judge_delete(Oid role, Bytes request)
+const EtcdError *
+authorize_delete(Oid role, const EtcdRequest *request)
 {
-	DeleteRequest delete;
-	const EtcdError *error = etcd_decode_delete(request, &delete);
-
-	return error || may_delete(role, &delete) ? error : &ETCD_DENIED;
+	return may_delete(role, &request->delete) ? NULL : &ETCD_DENIED;
 }
 
-static const EtcdError *
-judge_txn(Oid role, Bytes request)
+const EtcdError *
+authorize_txn(Oid role, const EtcdRequest *request)
 {
-	KeyTxn		txn;
-	const EtcdError *error = etcd_decode_txn(request, &txn);
-
-	return error || may_txn(role, &txn) ? error : &ETCD_DENIED;
+	return may_txn(role, &request->txn) ? NULL : &ETCD_DENIED;
 }
 
 /* Judge what concerns all keys: to compact them, and to defragment. */
-static const EtcdError *
-judge_all(Oid role, Bytes request)
+const EtcdError *
+authorize_all(Oid role, const EtcdRequest *request)
 {
 	return key_policy_admits(role, KEY_USE_DELETE, &everything) ? NULL : &ETCD_DENIED;
 }
 
 /* Judge what tells nothing of any key. */
-static const EtcdError *
-judge_reader(Oid role, Bytes request)
+const EtcdError *
+authorize_reader(Oid role, const EtcdRequest *request)
 {
 	return key_policy_admits(role, KEY_USE_READ, NULL) ||
 		key_policy_admits(role, KEY_USE_PUT, NULL) ? NULL : &ETCD_DENIED;
 }
 
 /* Judge a grant: a lease is of use only to put keys. */
-static const EtcdError *
-judge_grant(Oid role, Bytes request)
+const EtcdError *
+authorize_grant(Oid role, const EtcdRequest *request)
 {
 	return key_policy_admits(role, KEY_USE_PUT, NULL) ? NULL : &ETCD_DENIED;
 }
 
 /* Judge what ends a lease or keeps it alive, and so its keys. */
-static const EtcdError *
-judge_lease(Oid role, Bytes request)
+const EtcdError *
+authorize_lease(Oid role, const EtcdRequest *request)
 {
-	int64		id;
-	const EtcdError *error = etcd_decode_numbers(request, &id, 1);
-
-	return error || may_use_lease(role, KEY_USE_DELETE, id) ? error : &ETCD_DENIED;
+	return may_use_lease(role, KEY_USE_DELETE, request->numbers[0]) ? NULL : &ETCD_DENIED;
 }
 
-static const EtcdError *
-judge_time_to_live(Oid role, Bytes request)
+const EtcdError *
+authorize_time_to_live(Oid role, const EtcdRequest *request)
 {
-	int64		numbers[2];
-	const EtcdError *error = etcd_decode_numbers(request, numbers, 2);
-
-	return error || numbers[1] == 0 || may_use_lease(role, KEY_USE_READ, numbers[0]) ?
-		error : &ETCD_DENIED;
+	return request->numbers[1] == 0 ||
+		may_use_lease(role, KEY_USE_READ, request->numbers[0]) ? NULL : &ETCD_DENIED;
 }
 
 /* Judge what says something of all keys. */
-static const EtcdError *
-judge_read_all(Oid role, Bytes request)
+const EtcdError *
+authorize_read_all(Oid role, const EtcdRequest *request)
 {
 	return key_policy_admits(role, KEY_USE_READ, &everything) ? NULL : &ETCD_DENIED;
 }
@@ -315,10 +273,10 @@ judge_read_all(Oid role, Bytes request)
  * Judge a login but for its password: the endpoint has PostgreSQL check that, and asks as
  * itself.  The role gets no more than a token for one that it may act as anyway.
  */
-static const EtcdError *
-judge_authenticate(Oid role, Bytes request)
+const EtcdError *
+authorize_authenticate(Oid role, const EtcdRequest *request)
 {
-	const char *name = etcd_decode_name(request);
+	const char *name = request->name;
 	Oid			wanted = find_role_by_name(name);
 
 	if (!OidIsValid(wanted))
@@ -329,8 +287,8 @@ judge_authenticate(Oid role, Bytes request)
 }
 
 /* Judge a move of the leader by the rights that a role would need in SQL. */
-static const EtcdError *
-judge_move_leader(Oid role, Bytes request)
+const EtcdError *
+authorize_move_leader(Oid role, const EtcdRequest *request)
 {
 	Oid			caller;
 	int			context;
@@ -343,55 +301,22 @@ judge_move_leader(Oid role, Bytes request)
 	return may ? NULL : &ETCD_DENIED;
 }
 
-/* A call that is not here is for those who may do everything. */
-static const struct
-{
-	const char *method;
-	const EtcdError *(*judge) (Oid role, Bytes request);
-}			judges[] =
-{
-	{"KV/Range", judge_range},
-	{"KV/Put", judge_put},
-	{"KV/Txn", judge_txn},
-	{"KV/DeleteRange", judge_delete},
-	{"KV/Compact", judge_all},
-	{"Watch/Watch", judge_watch},
-	{"Lease/LeaseGrant", judge_grant},
-	{"Lease/LeaseRevoke", judge_lease},
-	{"Lease/LeaseKeepAlive", judge_lease},
-	{"Lease/LeaseTimeToLive", judge_time_to_live},
-	{"Lease/LeaseLeases", judge_read_all},
-	{"Cluster/MemberList", judge_reader},
-	{"Maintenance/Status", judge_reader},
-	{"Maintenance/Alarm", judge_reader},
-	{"Maintenance/Defragment", judge_all},
-	{"Maintenance/Hash", judge_read_all},
-	{"Maintenance/HashKV", judge_read_all},
-	{"Endpoint/Report", judge_reader},
-	{"Endpoint/Metrics", judge_reader},
-	{"Auth/AuthStatus", judge_reader}
-};
-
+/* Issue a token for the named role. */
 const EtcdError *
-etcd_judge(EtcdCall *call)
+etcd_authenticate(EtcdCall *call, StringInfo buf)
 {
-	const EtcdError *error = find_role(call->role, &call->judged);
+	const char *token = etcd_token_make(call->decoded.name);
 
-	/* clients look for the members before they log in */
-	if (error == &ETCD_NO_USER && strcmp(call->method, "Cluster/MemberList") == 0)
-		return NULL;
-	if (error == NULL && strcmp(call->method, "Auth/Authenticate") == 0)
-		return judge_authenticate(call->judged, call->request);
-	if (error == NULL && strcmp(call->method, "Maintenance/MoveLeader") == 0)
-		return judge_move_leader(call->judged, call->request);
-	if (error != NULL || key_policy_is_unrestricted(call->judged))
-		return error;
-	for (int i = 0; i < lengthof(judges); i++)
-	{
-		if (strcmp(judges[i].method, call->method) == 0)
-			return judges[i].judge(call->judged, call->request);
-	}
-	return &ETCD_DENIED;
+	response_bytes(buf, 2, (Bytes) {token, strlen(token)});
+	return NULL;
+}
+
+/* Report that authentication is enabled. */
+const EtcdError *
+etcd_auth_status(EtcdCall *call, StringInfo buf)
+{
+	response_number(buf, 2, 1);
+	return NULL;
 }
 
 void

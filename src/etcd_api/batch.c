@@ -13,7 +13,7 @@
  *-------------------------------------------------------------------------
  */
 #include "api/api.h"
-#include "etcd_api/call.h"
+#include "etcd_api/methods.h"
 
 #ifdef __GLIBC__
 #include <malloc.h>

@@ -15,18 +15,8 @@
 #include "storage/key_store.h"
 #include "storage/state_machine.h"
 
-/* What the name of a role begins with if it is a token that says the role. */
-#define TOKEN_PREFIX	"token:"
-
-/* Make a token for a role, and read one: NULL if it is none, or not valid any more. */
-extern char *etcd_token_make(const char *role);
-extern char *etcd_token_role(const char *token);
-
 /* Return the one value of a query to the leader; ERROR if there is none. */
 extern char *etcd_ask_leader(const char *query, int n_params, const char *const *params);
-
-/* Raise an ERROR unless the current role may read a range; NULL: all keys. */
-extern void etcd_check_watch(const KeyRange *range);
 
 /*
  * Carry out what was judged as the tables' owner, so that it depends on no policy again.  An
@@ -53,12 +43,26 @@ typedef struct EtcdView
 	bool		is_linearizable;
 } EtcdView;
 
+/* A decoded request.  The method determines which member is valid. */
+typedef union EtcdRequest
+{
+	RangeRequest range;
+	PutRequest	put;
+	DeleteRequest delete;
+	KeyTxn		txn;
+	KeyRange	watch;
+	const char *name;			/* field 1 */
+	int64		numbers[3];		/* fields 1 to 3 */
+} EtcdRequest;
+
 typedef struct EtcdCall
 {
 	const char *method;
 	Bytes		request;
+	EtcdRequest decoded;
+	bool		needs_space;	/* its write is refused while disk space is low */
 	const char *role;			/* its name, or a token; "": a client without credentials */
-	Oid			judged;			/* the role that this is; set by etcd_judge() */
+	Oid			judged;			/* the role that this is; set by etcd_perform() */
 	EtcdView   *view;
 	StringInfoData command;		/* that it comes to, as the raft worker takes it */
 	bool		may_take_long;	/* though its command is short */
@@ -67,18 +71,28 @@ typedef struct EtcdCall
 	RangeRest	rest;			/* then this comes behind it, as long as the view is open */
 } EtcdCall;
 
-/* Judge a call by the rights of its role.  Returns NULL, or why it is refused (static). */
-extern const EtcdError *etcd_judge(EtcdCall *call);
-
 /*
- * Judge a call, then answer it or make its command.  ERROR if this node cannot.  The view is
- * opened when it is needed.
+ * The steps of a method (methods.c).  Each returns NULL, or why the call is refused.
+ *
+ * EtcdExecute runs as the owner of the tables.  It appends the response, without its header, to
+ * buf; or it sets call->answer itself; or it returns call_write().  In the last two cases buf is
+ * scratch space.  A call may be executed again if another call of its batch raises an ERROR.
  */
-extern void etcd_perform(EtcdCall *call);
+typedef const EtcdError *EtcdDecode (Bytes message, EtcdRequest *request);
+typedef const EtcdError *EtcdAuthorize (Oid role, const EtcdRequest *request);
+typedef const EtcdError *EtcdExecute (EtcdCall *call, StringInfo buf);
+
+extern KeyStore *etcd_open_view(EtcdView *view, bool linearizable);
 extern void etcd_close_view(EtcdView *view);
 
-/* Make the next part of a long answer, in place of the last one. */
-extern void etcd_continue(EtcdCall *call);
+/* Build an answer, in one step or in place. */
+extern Datum etcd_make_answer(const EtcdError *error, int64 revision, Bytes message);
+extern void etcd_begin_answer(StringInfo buf, EtcdCode code);
+extern void etcd_append_header(StringInfo buf, int64 revision);
+extern Datum etcd_end_answer(StringInfo buf);
+
+/* Encode the call's command.  The batch submits it, and answers once it is applied. */
+extern const EtcdError *call_write(EtcdCall *call, KeyMethod method, Bytes request);
 
 /*
  * Carry out a call by itself, and return its answer: a bytea that begins with an EtcdCode, after
@@ -88,21 +102,6 @@ extern Datum etcd_call(EtcdCall *call);
 
 /* Make the answer of what the apply worker says. */
 extern void etcd_finish_write(EtcdCall *call, const Answer *answer);
-
-/*
- * Answer a call of the services Cluster and Maintenance, but for the header: append the
- * message to buf, or set *error (static).  False if the method is none of theirs.
- */
-extern bool etcd_maintain(const char *method, Bytes request, StringInfo buf,
-						  const EtcdError **error);
-
-/* Answer some of these: the same request and the same buf. */
-extern const EtcdError *etcd_tell_status(Bytes request, StringInfo buf);
-extern const EtcdError *etcd_report(Bytes request, StringInfo buf);
-extern const EtcdError *etcd_metrics(Bytes request, StringInfo buf);
-
-/* Return the bytes of this database, as of a second ago at most. */
-extern int64 etcd_database_size(void);
 
 /* Return the revision of the newest change applied here; at least 1. */
 extern int64 etcd_revision(void);

@@ -8,7 +8,7 @@
  *-------------------------------------------------------------------------
  */
 #include "api/api.h"
-#include "etcd_api/call.h"
+#include "etcd_api/methods.h"
 
 #include "commands/dbcommands.h"
 #include "common/clock.h"
@@ -124,8 +124,8 @@ client_urls_of(const NodeStatus *node, const Member *member)
 	return rows == NULL ? NULL : peer_value(rows, 0);
 }
 
-static const EtcdError *
-list_members(Bytes request, StringInfo buf)
+const EtcdError *
+etcd_member_list(EtcdCall *call, StringInfo buf)
 {
 	NodeStatus *node = status_copy();
 
@@ -154,20 +154,18 @@ list_members(Bytes request, StringInfo buf)
 	return NULL;
 }
 
-/* Make another member the leader.  The role was judged; see etcd_rights.c. */
-static const EtcdError *
-move_leader(Bytes request, StringInfo buf)
+/* Make another member the leader.  The role was judged; see auth.c. */
+const EtcdError *
+etcd_move_leader(EtcdCall *call, StringInfo buf)
 {
 	static const EtcdError bad_transferee = {
 		ETCD_FAILED_PRECONDITION, "etcdserver: bad leader transferee"
 	};
 	NodeStatus *node = status_copy();
-	int64		id;
+	int64		id = call->decoded.numbers[0];
 	int			level;
 	Oid			types[] = {TEXTOID};
 
-	if (etcd_decode_numbers(request, &id, 1) != NULL)
-		return &ETCD_MALFORMED;
 	for (uint32 i = 0; i < node->n_members; i++)
 	{
 		const Member *member = &node->members[i].member;
@@ -211,17 +209,15 @@ has_alarm(const NodeStatus *node, const MemberStatus *member, Alarm alarm)
 }
 
 /* List the alarms, which begin and end with what they are about, not by clients. */
-static const EtcdError *
-list_alarms(Bytes request, StringInfo buf)
+const EtcdError *
+etcd_alarm(EtcdCall *call, StringInfo buf)
 {
 	static const EtcdError not_by_clients = {
 		ETCD_UNIMPLEMENTED, "alarms begin and end by themselves; see store.health()"
 	};
 	NodeStatus *node = status_copy();
-	int64		fields[3];
+	const int64 *fields = call->decoded.numbers;
 
-	if (etcd_decode_numbers(request, fields, 3) != NULL)
-		return &ETCD_MALFORMED;
 	if (fields[0] != 0)
 		return &not_by_clients;
 	for (uint32 i = 0; i < node->n_members; i++)
@@ -258,7 +254,7 @@ etcd_database_size(void)
 }
 
 const EtcdError *
-etcd_tell_status(Bytes request, StringInfo buf)
+etcd_tell_status(EtcdCall *call, StringInfo buf)
 {
 	NodeStatus *node = status_copy();
 	int64		size = etcd_database_size();
@@ -283,13 +279,6 @@ etcd_tell_status(Bytes request, StringInfo buf)
 	response_number(buf, 9, size);
 	response_number(buf, 10, node->learner);
 	response_string(buf, 11, ETCD_VERSION);
-	return NULL;
-}
-
-/* Do nothing: PostgreSQL vacuums by itself. */
-static const EtcdError *
-defragment(Bytes request, StringInfo buf)
-{
 	return NULL;
 }
 
@@ -354,56 +343,14 @@ hash_keys(int64 revision, StringInfo buf, bool with_revisions)
 	return error;
 }
 
-static const EtcdError *
-hash_now(Bytes request, StringInfo buf)
+const EtcdError *
+etcd_hash(EtcdCall *call, StringInfo buf)
 {
 	return hash_keys(0, buf, false);
 }
 
-static const EtcdError *
-hash_at(Bytes request, StringInfo buf)
+const EtcdError *
+etcd_hash_kv(EtcdCall *call, StringInfo buf)
 {
-	int64		revision;
-
-	if (etcd_decode_numbers(request, &revision, 1) != NULL)
-		return &ETCD_MALFORMED;
-	return hash_keys(revision, buf, true);
-}
-
-/* ------------------------------------------------------------------------
- * Calls
- * ------------------------------------------------------------------------
- */
-
-static const struct
-{
-	const char *method;
-	const EtcdError *(*function) (Bytes request, StringInfo buf);
-}			methods[] =
-{
-	{"Cluster/MemberList", list_members},
-	{"Maintenance/Status", etcd_tell_status},
-	{"Maintenance/Alarm", list_alarms},
-	{"Maintenance/Defragment", defragment},
-	{"Maintenance/Hash", hash_now},
-	{"Maintenance/HashKV", hash_at},
-	{"Maintenance/MoveLeader", move_leader},
-
-	/* these are for the endpoint itself, and clients cannot name them */
-	{"Endpoint/Report", etcd_report},
-	{"Endpoint/Metrics", etcd_metrics},
-};
-
-bool
-etcd_maintain(const char *method, Bytes request, StringInfo buf, const EtcdError **error)
-{
-	for (int i = 0; i < lengthof(methods); i++)
-	{
-		if (strcmp(methods[i].method, method) == 0)
-		{
-			*error = methods[i].function(request, buf);
-			return true;
-		}
-	}
-	return false;
+	return hash_keys(call->decoded.numbers[0], buf, true);
 }

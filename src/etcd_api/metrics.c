@@ -8,21 +8,21 @@
  *-------------------------------------------------------------------------
  */
 #include "api/api.h"
-#include "etcd_api/call.h"
+#include "etcd_api/methods.h"
 
 #include "common/stats.h"
 #include "ipc/endpoint_status.h"
 #include "ipc/node_status.h"
 
 const EtcdError *
-etcd_report(Bytes request, StringInfo buf)
+etcd_report(EtcdCall *call, StringInfo buf)
 {
 	int64		numbers[1 + N_ENDPOINT_NUMBERS];
 
-	if (etcd_decode_numbers(request, numbers, lengthof(numbers)) != NULL)
+	if (etcd_decode_numbers(call->request, numbers, lengthof(numbers)) != NULL)
 		return &ETCD_MALFORMED;
 	endpoint_report((uint64) numbers[0], numbers + 1);
-	return etcd_tell_status(request, buf);
+	return etcd_tell_status(call, buf);
 }
 
 /* ------------------------------------------------------------------------
@@ -108,7 +108,7 @@ count_failures(const StatsSnapshot *stats)
 }
 
 const EtcdError *
-etcd_metrics(Bytes request, StringInfo buf)
+etcd_metrics(EtcdCall *call, StringInfo buf)
 {
 	NodeStatus *node = status_copy();
 	StatsSnapshot stats;

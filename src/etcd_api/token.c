@@ -11,7 +11,7 @@
  *-------------------------------------------------------------------------
  */
 #include "api/api.h"
-#include "etcd_api/call.h"
+#include "etcd_api/auth.h"
 
 #include "common/compat.h"
 #include "common/hmac.h"

@@ -11,7 +11,7 @@
  *-------------------------------------------------------------------------
  */
 #include "api/api.h"
-#include "etcd_api/call.h"
+#include "etcd_api/auth.h"
 #include "api/statement_snapshot.h"
 
 #include "catalog/pg_type.h"

@@ -1,0 +1,190 @@
+/*-------------------------------------------------------------------------
+ *
+ * methods.c
+ *	  The table of etcd methods, and the path of a call through it.
+ *
+ * A new unary RPC needs one row here, one in etcd/message.c, and its functions.
+ *
+ * Copyright (c) 2026, store contributors
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "api/api.h"
+#include "etcd_api/methods.h"
+
+#include "etcd_api/auth.h"
+#include "storage/key_policy.h"
+
+/* Which clients skip a method's authorize step. */
+typedef enum Exemption
+{
+	EXEMPT_UNRESTRICTED,		/* roles with all privileges on all keys */
+	EXEMPT_ANONYMOUS,			/* those, and clients without credentials */
+	EXEMPT_NOBODY
+} Exemption;
+
+typedef struct EtcdMethod
+{
+	const char *name;
+	EtcdDecode *decode;			/* NULL: call->decoded is not used */
+	EtcdAuthorize *authorize;	/* NULL: only exempt clients may call it */
+	EtcdExecute *execute;		/* NULL: the response is just a header */
+	bool		(*needs_space) (const EtcdRequest *request);	/* NULL: never */
+	Exemption	exempt;
+} EtcdMethod;
+
+static const EtcdError *
+decode_range(Bytes message, EtcdRequest *request)
+{
+	return etcd_decode_range(message, &request->range);
+}
+
+static const EtcdError *
+decode_put(Bytes message, EtcdRequest *request)
+{
+	return etcd_decode_put(message, &request->put);
+}
+
+static const EtcdError *
+decode_delete(Bytes message, EtcdRequest *request)
+{
+	return etcd_decode_delete(message, &request->delete);
+}
+
+static const EtcdError *
+decode_txn(Bytes message, EtcdRequest *request)
+{
+	return etcd_decode_txn(message, &request->txn);
+}
+
+static const EtcdError *
+decode_watch(Bytes message, EtcdRequest *request)
+{
+	return etcd_decode_watch(message, &request->watch);
+}
+
+static const EtcdError *
+decode_numbers(Bytes message, EtcdRequest *request)
+{
+	return etcd_decode_numbers(message, request->numbers, lengthof(request->numbers));
+}
+
+static const EtcdError *
+decode_name(Bytes message, EtcdRequest *request)
+{
+	request->name = etcd_decode_name(message);
+	return NULL;
+}
+
+static bool
+always(const EtcdRequest *request)
+{
+	return true;
+}
+
+static const EtcdMethod methods[] = {
+	{"KV/Range", decode_range, authorize_range, etcd_range},
+	{"KV/Put", decode_put, authorize_put, etcd_put, always},
+	{"KV/Txn", decode_txn, authorize_txn, etcd_txn, always},
+	{"KV/DeleteRange", decode_delete, authorize_delete, etcd_delete_range},
+	{"KV/Compact", decode_numbers, authorize_all, etcd_compact},
+
+	/* store-etcd runs the watcher once it is authorized. */
+	{"Watch/Watch", decode_watch, authorize_watch, NULL},
+
+	{"Lease/LeaseGrant", decode_numbers, authorize_grant, etcd_lease_grant, always},
+	{"Lease/LeaseRevoke", decode_numbers, authorize_lease, etcd_lease_revoke},
+	{"Lease/LeaseKeepAlive", decode_numbers, authorize_lease, etcd_lease_keep_alive},
+	{"Lease/LeaseTimeToLive", decode_numbers, authorize_time_to_live, etcd_lease_time_to_live},
+	{"Lease/LeaseLeases", NULL, authorize_read_all, etcd_lease_list},
+
+	/* Clients discover the members before they log in. */
+	{"Cluster/MemberList", NULL, authorize_reader, etcd_member_list, NULL, EXEMPT_ANONYMOUS},
+
+	{"Maintenance/Status", NULL, authorize_reader, etcd_tell_status},
+	{"Maintenance/Alarm", decode_numbers, authorize_reader, etcd_alarm},
+	{"Maintenance/Defragment", NULL, authorize_all, NULL},	/* left to autovacuum */
+	{"Maintenance/Hash", NULL, authorize_read_all, etcd_hash},
+	{"Maintenance/HashKV", decode_numbers, authorize_read_all, etcd_hash_kv},
+	{"Maintenance/MoveLeader", decode_numbers, authorize_move_leader, etcd_move_leader, NULL,
+	EXEMPT_NOBODY},
+
+	{"Auth/Authenticate", decode_name, authorize_authenticate, etcd_authenticate, NULL,
+	EXEMPT_NOBODY},
+	{"Auth/AuthStatus", NULL, authorize_reader, etcd_auth_status},
+
+	/* For store-etcd itself; clients cannot name these. */
+	{"Endpoint/Report", NULL, authorize_reader, etcd_report},
+	{"Endpoint/Metrics", NULL, authorize_reader, etcd_metrics},
+};
+
+static const EtcdError *
+refuse_unknown(EtcdCall *call, StringInfo buf)
+{
+	EtcdError  *error = palloc(sizeof(EtcdError));
+
+	*error = (EtcdError) {ETCD_UNIMPLEMENTED, psprintf("unknown method %s", call->method)};
+	return error;
+}
+
+static const EtcdMethod *
+find_method(const char *name)
+{
+	static const EtcdMethod unknown = {.execute = refuse_unknown};
+
+	for (int i = 0; i < lengthof(methods); i++)
+	{
+		if (strcmp(methods[i].name, name) == 0)
+			return &methods[i];
+	}
+	return &unknown;
+}
+
+/* Authenticate, decode and authorize a call.  Returns NULL, or why it is refused. */
+static const EtcdError *
+admit(const EtcdMethod *method, EtcdCall *call)
+{
+	const EtcdError *error = etcd_find_role(call->role, &call->judged);
+	bool		exempt = error == &ETCD_NO_USER && method->exempt == EXEMPT_ANONYMOUS;
+
+	if (error != NULL && !exempt)
+		return error;
+	error = method->decode ? method->decode(call->request, &call->decoded) : NULL;
+	if (error != NULL || exempt)
+		return error;
+	if (method->exempt != EXEMPT_NOBODY && key_policy_is_unrestricted(call->judged))
+		return NULL;
+	return method->authorize ? method->authorize(call->judged, &call->decoded) : &ETCD_DENIED;
+}
+
+static const EtcdError *
+execute(const EtcdMethod *method, EtcdCall *call)
+{
+	const EtcdError *error;
+	OwnerScope	scope;
+	StringInfoData buf;
+
+	call->answer = (Datum) 0;
+	call->command.len = 0;
+	call->needs_space = method->needs_space && method->needs_space(&call->decoded);
+	initStringInfo(&buf);
+	owner_enter(&scope);
+	error = method->execute ? method->execute(call, &buf) : NULL;
+	if (error == NULL && call->answer == (Datum) 0 && call->command.len == 0)
+		call->answer = etcd_make_answer(NULL, etcd_revision(), (Bytes) {buf.data, buf.len});
+	owner_leave(&scope);
+	pfree(buf.data);
+	return error;
+}
+
+void
+etcd_perform(EtcdCall *call)
+{
+	const EtcdMethod *method = find_method(call->method);
+	const EtcdError *error = admit(method, call);
+
+	if (error == NULL)
+		error = execute(method, call);
+	if (error != NULL)
+		call->answer = etcd_make_answer(error, 0, call->request);
+}

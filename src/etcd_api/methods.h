@@ -1,0 +1,48 @@
+/*-------------------------------------------------------------------------
+ *
+ * methods.h
+ *	  The methods of the etcd API.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef STORE_ETCD_METHODS_H
+#define STORE_ETCD_METHODS_H
+
+#include "etcd_api/call.h"
+
+/* Authorize a call, then answer it or encode its command.  ERROR if this member cannot. */
+extern void etcd_perform(EtcdCall *call);
+
+/* kv.c */
+extern EtcdExecute etcd_range;
+extern EtcdExecute etcd_put;
+extern EtcdExecute etcd_delete_range;
+extern EtcdExecute etcd_txn;
+extern EtcdExecute etcd_compact;
+
+/* Replace a part of a long Range response with the next part. */
+extern void etcd_continue(EtcdCall *call);
+
+/* lease.c */
+extern EtcdExecute etcd_lease_grant;
+extern EtcdExecute etcd_lease_revoke;
+extern EtcdExecute etcd_lease_keep_alive;
+extern EtcdExecute etcd_lease_time_to_live;
+extern EtcdExecute etcd_lease_list;
+
+/* metrics.c */
+extern EtcdExecute etcd_report;
+extern EtcdExecute etcd_metrics;
+
+/* maintenance.c */
+extern EtcdExecute etcd_member_list;
+extern EtcdExecute etcd_move_leader;
+extern EtcdExecute etcd_tell_status;
+extern EtcdExecute etcd_alarm;
+extern EtcdExecute etcd_hash;
+extern EtcdExecute etcd_hash_kv;
+
+/* Return the size of this database in bytes, measured at most a second ago. */
+extern int64 etcd_database_size(void);
+
+#endif							/* STORE_ETCD_METHODS_H */
