@@ -118,7 +118,7 @@ set_token(Call *call, const char *value, size_t length)
 		length -= sizeof(scheme) - 1;
 	}
 	/* what is longer than all there are is none of them */
-	buffer_printf(&token, "token:%.*s", length > MAX_TOKEN ? 0 : (int) length, value);
+	buffer_printf(&token, ETCD_TOKEN_PREFIX "%.*s", length > MAX_TOKEN ? 0 : (int) length, value);
 	free(call->token);
 	call->role = call->token = (char *) token.data;
 }
@@ -156,7 +156,7 @@ call_begin(Call *call)
 		call->method = method_by_grpc_path(call->path);
 		call->content_type = "application/grpc";
 		if (call->method == NULL)
-			call_end(call, STATUS_UNIMPLEMENTED, method_substitute(call->path));
+			call_end(call, ETCD_UNIMPLEMENTED, method_substitute(call->path));
 	}
 	else if (strncmp(call->path, "/v3/", 4) == 0)
 	{
@@ -164,19 +164,19 @@ call_begin(Call *call)
 		call->method = method_by_json_path(call->path);
 		call->content_type = "application/json";
 		if (call->method == NULL)
-			call_end(call, STATUS_NOT_FOUND, "Not Found");
+			call_end(call, ETCD_NOT_FOUND, "Not Found");
 		else if (call->is_get)
-			call_end(call, STATUS_UNIMPLEMENTED, "Method Not Allowed");
+			call_end(call, ETCD_UNIMPLEMENTED, "Method Not Allowed");
 		else if (call->is_from_page)
 		{
 			/* any site could have a browser behind the firewall call */
-			call_end(call, STATUS_PERMISSION_DENIED, "no calls from web pages");
+			call_end(call, ETCD_PERMISSION_DENIED, "no calls from web pages");
 		}
 	}
 	if (call->method != NULL)
 		metrics_call_begins(call->method);
 	if (call->needs_leader && !member.has_leader && !call->is_ended)
-		call_end(call, STATUS_UNAVAILABLE, ERROR_NO_LEADER);
+		call_end(call, ETCD_UNAVAILABLE, ERROR_NO_LEADER);
 }
 
 /* ----------------------------------------------------------------- requests */
@@ -191,13 +191,13 @@ count_received(Call *call, ptrdiff_t change)
 static bool
 has_many_requests(const Call *call)
 {
-	return call->method->kind == METHOD_KEEP_ALIVE || call->method->kind == METHOD_WATCH;
+	return call->method->streaming == STREAMS_BOTH;
 }
 
 static bool
 has_many_answers(const Call *call)
 {
-	return has_many_requests(call) || call->method->kind == METHOD_OBSERVE;
+	return call->method->streaming != STREAMS_NOTHING;
 }
 
 static void
@@ -218,9 +218,9 @@ next_grpc_message(Call *call)
 		return false;
 	length = (size_t) head[1] << 24 | (size_t) head[2] << 16 | (size_t) head[3] << 8 | head[4];
 	if (head[0] != 0)
-		call_end(call, STATUS_UNIMPLEMENTED, "grpc: compressed messages are not supported");
+		call_end(call, ETCD_UNIMPLEMENTED, "grpc: compressed messages are not supported");
 	else if (length > MAX_MESSAGE_SIZE)
-		call_end(call, STATUS_RESOURCE_EXHAUSTED, "grpc: received message larger than max");
+		call_end(call, ETCD_RESOURCE_EXHAUSTED, "grpc: received message larger than max");
 	if (call->is_ended || call->input.length < GRPC_HEAD + length ||
 		(!has_many_requests(call) && !call->has_all_input))
 		return false;
@@ -245,7 +245,7 @@ next_json_message(Call *call)
 	if (json_read(call->method->request, call->input.data, length, &message, &error))
 		hand_on(call, message.data, message.length);
 	else
-		call_end(call, STATUS_INVALID_ARGUMENT, error);
+		call_end(call, ETCD_INVALID_ARGUMENT, error);
 	buffer_free(&message);
 	count_received(call, -(ptrdiff_t) length);
 	buffer_consume(&call->input, length);
@@ -265,7 +265,7 @@ call_continue(Call *call)
 		if (call->has_message && call->input.length == 0)
 			service_end_of_input(call);
 		else
-			call_end(call, STATUS_INTERNAL, "the request ends within a message");
+			call_end(call, ETCD_INTERNAL, "the request ends within a message");
 	}
 }
 
@@ -280,14 +280,14 @@ call_receive(Call *call, const void *data, size_t length)
 		return;
 	if (call->connection->n_received + length > MAX_RECEIVED)
 	{
-		call_end(call, STATUS_RESOURCE_EXHAUSTED, ERROR_TOO_MANY_REQUESTS);
+		call_end(call, ETCD_RESOURCE_EXHAUSTED, ERROR_TOO_MANY_REQUESTS);
 		return;
 	}
 	buffer_append(&call->input, data, length);
 	count_received(call, (ptrdiff_t) length);
 	call_continue(call);
 	if (call->input.length > limit)
-		call_end(call, STATUS_RESOURCE_EXHAUSTED, "grpc: received message larger than max");
+		call_end(call, ETCD_RESOURCE_EXHAUSTED, "grpc: received message larger than max");
 }
 
 void
@@ -342,7 +342,7 @@ write_head(const Call *call, Answer *answer, size_t length)
 	if (call->format != FORMAT_GRPC)
 		return;
 	/* RangeStreamResponse is a RangeResponse in its field 1 */
-	if (call->method->kind == METHOD_STREAMED_ANSWER)
+	if (call->method->wraps != NULL)
 		wrapped = protobuf_message_size(1, length);
 	for (int i = 0; i < 4; i++)
 		answer->head[1 + i] = (uint8_t) (wrapped >> (8 * (3 - i)));
@@ -451,7 +451,7 @@ add_json_error(Call *call)
 }
 
 void
-call_end(Call *call, StatusCode status, const char *error)
+call_end(Call *call, EtcdCode status, const char *error)
 {
 	if (call->is_ended)
 		return;
@@ -477,7 +477,7 @@ call_end_with_page(Call *call, int http_status, const char *content_type, const 
 	call->http_status = http_status;
 	call->content_type = content_type;
 	add_text(call, text, length);
-	call_end(call, STATUS_OK, NULL);
+	call_end(call, ETCD_OK, NULL);
 }
 
 /* ------------------------------------------------------- answers as they go */
@@ -574,7 +574,7 @@ void
 call_close(Call *call)
 {
 	if (!call->is_ended && call->method != NULL)
-		metrics_call_ends(call->method, STATUS_CANCELED, loop_now() - call->begun_at);
+		metrics_call_ends(call->method, ETCD_CANCELED, loop_now() - call->begun_at);
 	service_close(call);
 	count_received(call, -(ptrdiff_t) call->input.length);
 	connection_keep(call->connection, -(ptrdiff_t) call->gathered.length - CALL_SIZE);

@@ -75,7 +75,7 @@ typedef struct Call
 	Buffer		text;			/* JSON that is not yet taken */
 	bool		has_answered;
 	bool		is_ended;		/* no more answers */
-	StatusCode	status;			/* gRPC's, when it is ended */
+	EtcdCode	status;			/* gRPC's, when it is ended */
 	char	   *error;			/* text for the client, or NULL */
 
 	/* what works on it */
@@ -127,7 +127,7 @@ extern uint8_t *call_answer(Call *call, size_t length);
 extern void call_continue(Call *call);
 
 /* End the call.  The text is copied; NULL for none. */
-extern void call_end(Call *call, StatusCode status, const char *error);
+extern void call_end(Call *call, EtcdCode status, const char *error);
 
 /* Answer with a text that is no message, and end the call. */
 extern void call_end_with_page(Call *call, int http_status, const char *content_type,

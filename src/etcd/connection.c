@@ -680,7 +680,7 @@ connection_shut_down_all(bool is_last)
 	{
 		next = connection->next;
 		for (Call *call = is_last ? connection->calls : NULL; call != NULL; call = call->next)
-			call_end(call, STATUS_UNAVAILABLE, ERROR_STOPPED);
+			call_end(call, ETCD_UNAVAILABLE, ERROR_STOPPED);
 		if (connection->protocol == NULL)
 			connection_close(connection);
 		else

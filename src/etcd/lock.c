@@ -268,7 +268,7 @@ give_up(LockWait *wait)
 static const uint8_t *
 take_answer(LockWait *wait, const PGresult *result, size_t *length)
 {
-	StatusCode	status;
+	EtcdCode	status;
 	const char *error = service_read_error(wait->query, result, &status);
 	Call	   *call = wait->call;
 
@@ -342,7 +342,7 @@ succeed(LockWait *wait, const uint8_t *answer, size_t length)
 	Call	   *call = wait->call;
 	Buffer		rest = {0};
 
-	if (strcmp(call->method->name, "Lock/Lock") == 0)
+	if (call->method->kind == METHOD_LOCK)
 		add_bytes(&rest, 2, wait->key.data, wait->key.length);
 	else
 	{
@@ -356,7 +356,7 @@ succeed(LockWait *wait, const uint8_t *answer, size_t length)
 	}
 	free_wait(wait);
 	answer_with(call, answer, length, &rest);
-	call_end(call, STATUS_OK, NULL);
+	call_end(call, ETCD_OK, NULL);
 }
 
 /* Tell an observer of the oldest key, if that is news. */
@@ -378,12 +378,12 @@ static void
 on_looked(void *context, PGresult *result)
 {
 	LockWait   *wait = context;
-	StatusCode	status;
+	EtcdCode	status;
 	const uint8_t *answer;
 	size_t		length;
 	ProtobufField key_value;
 
-	if (service_read_error(wait->query, result, &status) != NULL && status == STATUS_UNAVAILABLE)
+	if (service_read_error(wait->query, result, &status) != NULL && status == ETCD_UNAVAILABLE)
 	{
 		/* there may be an election: look again later */
 		wait->query = NULL;
@@ -404,7 +404,7 @@ on_looked(void *context, PGresult *result)
 			Call	   *call = wait->call;
 
 			free_wait(wait);
-			call_end(call, STATUS_UNKNOWN, ERROR_SESSION_EXPIRED);
+			call_end(call, ETCD_UNKNOWN, ERROR_SESSION_EXPIRED);
 		}
 		else if (find_key(answer, length, 0, &key_value) &&
 				 find_field(key_value.data, key_value.length, 1, &key_value))
@@ -604,10 +604,10 @@ static void
 on_done(void *context, PGresult *result)
 {
 	Call	   *call = context;
-	StatusCode	status;
+	EtcdCode	status;
 	const char *error = service_take_answer(call, result, &status);
-	bool		proclaims = strcmp(call->method->name, "Election/Proclaim") == 0;
-	bool		asks = strcmp(call->method->name, "Election/Leader") == 0;
+	bool		proclaims = call->method->kind == METHOD_PROCLAIM;
+	bool		asks = call->method->kind == METHOD_LEADER;
 	size_t		length;
 	const uint8_t *answer = service_answer(result, &length);
 	ProtobufField found;		/* that it succeeded, or the key */
@@ -615,7 +615,7 @@ on_done(void *context, PGresult *result)
 
 	if (error == NULL && (proclaims || asks) && !find_field(answer, length, 2, &found))
 	{
-		status = STATUS_UNKNOWN;
+		status = ETCD_UNKNOWN;
 		error = proclaims ? ERROR_NOT_LEADER : ERROR_NO_CANDIDATE;
 	}
 	if (error == NULL)
@@ -642,12 +642,12 @@ change_office(Call *call, const ProtobufField *request)
 	ProtobufField leader;
 	ProtobufField key = {0};
 	ProtobufField value = {0};
-	bool		resigns = strcmp(call->method->name, "Election/Resign") == 0;
+	bool		resigns = call->method->kind == METHOD_RESIGN;
 	Buffer		txn;
 
 	if (!find_field(request->data, request->length, 1, &leader))
 	{
-		call_end(call, STATUS_UNKNOWN, ERROR_NO_LEADER_KEY);
+		call_end(call, ETCD_UNKNOWN, ERROR_NO_LEADER_KEY);
 		return;
 	}
 	find_field(leader.data, leader.length, 2, &key);
@@ -676,24 +676,17 @@ name_leader(Call *call, const ProtobufField *request)
 void
 lock_message(Call *call, const uint8_t *message, size_t length)
 {
-	static const struct
-	{
-		const char *method;
-		void		(*begin) (Call *call, const ProtobufField *request);
-	}			methods[] = {
-		{"Lock/Lock", begin_wait},
-		{"Lock/Unlock", unlock},
-		{"Election/Campaign", begin_wait},
-		{"Election/Proclaim", change_office},
-		{"Election/Leader", name_leader},
-		{"Election/Observe", begin_wait},
-		{"Election/Resign", change_office},
-	};
 	ProtobufField request = {.data = message,.length = length};
+	MethodKind	kind = call->method->kind;
 
-	for (size_t i = 0; i < sizeof(methods) / sizeof(methods[0]); i++)
-		if (strcmp(methods[i].method, call->method->name) == 0)
-			methods[i].begin(call, &request);
+	if (kind == METHOD_UNLOCK)
+		unlock(call, &request);
+	else if (kind == METHOD_PROCLAIM || kind == METHOD_RESIGN)
+		change_office(call, &request);
+	else if (kind == METHOD_LEADER)
+		name_leader(call, &request);
+	else
+		begin_wait(call, &request);
 }
 
 /* Go on with waits whose member was away, or whose client did not read. */

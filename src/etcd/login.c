@@ -74,7 +74,7 @@ login_end(Login *login)
 }
 
 static void
-login_fail(Login *login, StatusCode status, const char *error)
+login_fail(Login *login, EtcdCode status, const char *error)
 {
 	Call	   *call = login->call;
 
@@ -98,7 +98,7 @@ login_succeed(Login *login)
 			log_line("refused a login of \"%s\": pg_hba.conf does not ask for its password",
 					 login->name);
 		has_logged = true;
-		login_fail(login, STATUS_INVALID_ARGUMENT, ERROR_AUTH_FAILED);
+		login_fail(login, ETCD_INVALID_ARGUMENT, ERROR_AUTH_FAILED);
 		return;
 	}
 	login_end(login);
@@ -121,7 +121,7 @@ on_login_ready(Source *source, uint32_t events)
 	else if (polling == PGRES_POLLING_OK)
 		login_succeed(login);
 	else
-		login_fail(login, STATUS_INVALID_ARGUMENT, ERROR_AUTH_FAILED);
+		login_fail(login, ETCD_INVALID_ARGUMENT, ERROR_AUTH_FAILED);
 }
 
 static void
@@ -138,7 +138,7 @@ login_connect(Login *login)
 	login->connection = PQconnectStartParams(keywords, values, 1);
 	n_connected += login->connection != NULL;
 	if (PQstatus(login->connection) == CONNECTION_BAD)
-		login_fail(login, STATUS_UNAVAILABLE, ERROR_TIMED_OUT);
+		login_fail(login, ETCD_UNAVAILABLE, ERROR_TIMED_OUT);
 	else
 		loop_watch(&login->source, PQsocket(login->connection), EPOLLOUT);
 }
@@ -173,7 +173,7 @@ check_logins(void)
 	{
 		next = login->next;
 		if (login->call == NULL || login->deadline <= loop_now())
-			login_fail(login, STATUS_UNAVAILABLE, ERROR_TIMED_OUT);
+			login_fail(login, ETCD_UNAVAILABLE, ERROR_TIMED_OUT);
 	}
 	while (n_connected < MAX_CONNECTED && (next = find_next()) != NULL)
 	{
@@ -209,7 +209,7 @@ login_begin(Call *call, const uint8_t *message, size_t length)
 
 	if (addresses[call->connection->address].n_logins >= MAX_LOGINS)
 	{
-		call_end(call, STATUS_RESOURCE_EXHAUSTED, ERROR_TOO_MANY_REQUESTS);
+		call_end(call, ETCD_RESOURCE_EXHAUSTED, ERROR_TOO_MANY_REQUESTS);
 		return;
 	}
 	login = allocate(sizeof(Login));
@@ -220,7 +220,7 @@ login_begin(Call *call, const uint8_t *message, size_t length)
 		!copy_string(login->password, sizeof(login->password), &fields[2]))
 	{
 		free(login);
-		call_end(call, STATUS_INVALID_ARGUMENT, ERROR_AUTH_FAILED);
+		call_end(call, ETCD_INVALID_ARGUMENT, ERROR_AUTH_FAILED);
 		return;
 	}
 	login->source.fd = -1;

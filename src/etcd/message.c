@@ -12,6 +12,12 @@
 #include <ctype.h>
 #include <string.h>
 
+#include "protocol/etcd_wire.h"
+#include "protocol/protobuf.h"
+
+/* Transactions within transactions that are looked into. */
+#define MAX_DEPTH		10
+
 #define COUNT(array)	((int) (sizeof(array) / sizeof((array)[0])))
 
 #define ONE(number, type, name)		{number, FIELD_##type, false, name, NULL, NULL}
@@ -156,53 +162,118 @@ MESSAGE(leader_request, ONE(1, BYTES, "name"));
 MESSAGE(leader_response, HEADER, SUB(2, "kv", key_value));
 MESSAGE(resign_request, SUB(1, "leader", leader_key));
 
-#define UNARY(service, name, path, request, response) \
-	{"etcdserverpb." #service, #service "/" #name, path, NULL, METHOD_UNARY, &request, &response}
-#define WRITE(service, name, path, request, response) \
-	{"etcdserverpb." #service, #service "/" #name, path, NULL, METHOD_WRITE, &request, &response}
+/* Say whether a transaction, or one within it, looks at ranges, which may be long. */
+static bool
+has_range(const uint8_t *txn, size_t length, int depth)
+{
+	ProtobufReader reader = protobuf_reader(txn, length);
+	ProtobufField part;
 
-#define LOCK(name, path, request, response) \
-	{"v3lockpb.Lock", "Lock/" #name, path, NULL, METHOD_LOCK, &request, &response}
-#define ELECTION(name, path, kind, request, response) \
-	{"v3electionpb.Election", "Election/" #name, path, NULL, kind, &request, &response}
+	while (protobuf_next(&reader, &part))
+	{
+		ProtobufReader op = protobuf_reader(part.data, part.length);
+		ProtobufField field;
+
+		while (part.type == PROTOBUF_BYTES && protobuf_next(&op, &field))
+		{
+			ProtobufReader request = protobuf_reader(field.data, field.length);
+			ProtobufField option;
+
+			if (part.number == PB_TXN_COMPARE && field.number == PB_COMPARE_RANGE_END)
+				return true;
+			if (part.number == PB_TXN_COMPARE || field.type != PROTOBUF_BYTES)
+				continue;
+			if (field.number == PB_OP_TXN &&
+				(depth == 0 || has_range(field.data, field.length, depth - 1)))
+				return true;
+			while (field.number == PB_OP_RANGE && protobuf_next(&request, &option))
+				if (option.number == PB_RANGE_END)
+					return true;
+		}
+	}
+	return false;
+}
+
+static Sharing
+classify_txn(const uint8_t *request, size_t length)
+{
+	return has_range(request, length, MAX_DEPTH) ? SHARES_NOTHING : SHARES_COMMIT;
+}
+
+static Sharing
+classify_range(const uint8_t *request, size_t length)
+{
+	ProtobufField fields[PB_RANGE_SERIALIZABLE + 1];
+
+	protobuf_read(request, length, fields, COUNT(fields));
+	if (fields[PB_RANGE_END].length > 0)
+		return SHARES_NOTHING;
+	return fields[PB_RANGE_SERIALIZABLE].value != 0 ? SHARES_SNAPSHOT : SHARES_BARRIER;
+}
+
+/* A row of the method table.  Further arguments initialize other members of Method. */
+#define RPC_IN(package, group, method, json_path, input, output, ...) \
+	{.service = package "." #group, .name = #group "/" #method, .path = json_path, \
+	 .request = &input, .response = &output, __VA_ARGS__}
+#define RPC(...)		RPC_IN("etcdserverpb", __VA_ARGS__)
+#define LOCK(...)		RPC_IN("v3lockpb", Lock, __VA_ARGS__)
+#define ELECTION(...)	RPC_IN("v3electionpb", Election, __VA_ARGS__)
+#define WRITES			.sharing = SHARES_COMMIT
 
 static const Method methods[] = {
-	UNARY(KV, Range, "kv/range", range_request, range_response),
-	{"etcdserverpb.KV", "KV/RangeStream", NULL, NULL, METHOD_STREAMED_ANSWER, &range_request,
-	&range_stream_response},
-	WRITE(KV, Put, "kv/put", put_request, put_response),
-	WRITE(KV, DeleteRange, "kv/deleterange", delete_range_request, delete_range_response),
-	WRITE(KV, Txn, "kv/txn", txn_request, txn_response),
-	WRITE(KV, Compact, "kv/compaction", compaction_request, only_header),
-	{"etcdserverpb.Watch", "Watch/Watch", "watch", NULL, METHOD_WATCH, &watch_request, &watch_response},
-	WRITE(Lease, LeaseGrant, "lease/grant", lease_grant_request, lease_grant_response),
-	{"etcdserverpb.Lease", "Lease/LeaseRevoke", "lease/revoke", "kv/lease/revoke", METHOD_WRITE, &lease_id,
-	&only_header},
-	{"etcdserverpb.Lease", "Lease/LeaseKeepAlive", "lease/keepalive", NULL, METHOD_KEEP_ALIVE, &lease_id,
-	&lease_keep_alive_response},
-	{"etcdserverpb.Lease", "Lease/LeaseTimeToLive", "lease/timetolive", "kv/lease/timetolive", METHOD_UNARY,
-	&lease_time_to_live_request, &lease_time_to_live_response},
-	{"etcdserverpb.Lease", "Lease/LeaseLeases", "lease/leases", "kv/lease/leases", METHOD_UNARY, &nothing,
-	&lease_leases_response},
-	UNARY(Cluster, MemberList, "cluster/member/list", member_list_request, members_response),
-	UNARY(Maintenance, Alarm, "maintenance/alarm", alarm_request, alarm_response),
-	UNARY(Maintenance, Status, "maintenance/status", nothing, status_response),
-	UNARY(Maintenance, Defragment, "maintenance/defragment", nothing, only_header),
-	UNARY(Maintenance, Hash, "maintenance/hash", nothing, hash_response),
-	UNARY(Maintenance, HashKV, "maintenance/hashkv", hash_kv_request, hash_kv_response),
-	UNARY(Maintenance, MoveLeader, "maintenance/transfer-leadership", move_leader_request,
-		  only_header),
-	{"etcdserverpb.Auth", "Auth/Authenticate", "auth/authenticate", NULL, METHOD_LOGIN, &authenticate_request,
-	&authenticate_response},
-	UNARY(Auth, AuthStatus, "auth/status", nothing, auth_status_response),
-	LOCK(Lock, "lock/lock", lock_request, lock_response),
-	LOCK(Unlock, "lock/unlock", unlock_request, only_header),
-	ELECTION(Campaign, "election/campaign", METHOD_LOCK, campaign_request, campaign_response),
-	ELECTION(Proclaim, "election/proclaim", METHOD_LOCK, proclaim_request, only_header),
-	ELECTION(Leader, "election/leader", METHOD_LOCK, leader_request, leader_response),
-	ELECTION(Observe, "election/observe", METHOD_OBSERVE, leader_request, leader_response),
-	ELECTION(Resign, "election/resign", METHOD_LOCK, resign_request, only_header),
+	RPC(KV, Range, "kv/range", range_request, range_response, .classify = classify_range),
+	RPC(KV, RangeStream, NULL, range_request, range_stream_response,
+		.streaming = STREAMS_RESPONSES, .wraps = "KV/Range"),
+	RPC(KV, Put, "kv/put", put_request, put_response, WRITES),
+	RPC(KV, DeleteRange, "kv/deleterange", delete_range_request, delete_range_response, WRITES),
+	RPC(KV, Txn, "kv/txn", txn_request, txn_response, .classify = classify_txn),
+	RPC(KV, Compact, "kv/compaction", compaction_request, only_header, WRITES),
+
+	RPC(Watch, Watch, "watch", watch_request, watch_response,
+		.kind = METHOD_WATCH, .streaming = STREAMS_BOTH, .sharing = SHARES_SNAPSHOT),
+
+	RPC(Lease, LeaseGrant, "lease/grant", lease_grant_request, lease_grant_response, WRITES),
+	RPC(Lease, LeaseRevoke, "lease/revoke", lease_id, only_header, WRITES,
+		.other_path = "kv/lease/revoke"),
+	RPC(Lease, LeaseKeepAlive, "lease/keepalive", lease_id, lease_keep_alive_response,
+		.streaming = STREAMS_BOTH, .sharing = SHARES_LEADER),
+	RPC(Lease, LeaseTimeToLive, "lease/timetolive", lease_time_to_live_request,
+		lease_time_to_live_response, .other_path = "kv/lease/timetolive"),
+	RPC(Lease, LeaseLeases, "lease/leases", nothing, lease_leases_response,
+		.other_path = "kv/lease/leases"),
+
+	RPC(Cluster, MemberList, "cluster/member/list", member_list_request, members_response),
+
+	RPC(Maintenance, Alarm, "maintenance/alarm", alarm_request, alarm_response),
+	RPC(Maintenance, Status, "maintenance/status", nothing, status_response),
+	RPC(Maintenance, Defragment, "maintenance/defragment", nothing, only_header),
+	RPC(Maintenance, Hash, "maintenance/hash", nothing, hash_response),
+	RPC(Maintenance, HashKV, "maintenance/hashkv", hash_kv_request, hash_kv_response),
+	RPC(Maintenance, MoveLeader, "maintenance/transfer-leadership", move_leader_request,
+		only_header),
+
+	RPC(Auth, Authenticate, "auth/authenticate", authenticate_request, authenticate_response,
+		.kind = METHOD_LOGIN),
+	RPC(Auth, AuthStatus, "auth/status", nothing, auth_status_response),
+
+	LOCK(Lock, "lock/lock", lock_request, lock_response, .kind = METHOD_LOCK),
+	LOCK(Unlock, "lock/unlock", unlock_request, only_header, .kind = METHOD_UNLOCK, WRITES),
+
+	ELECTION(Campaign, "election/campaign", campaign_request, campaign_response,
+			 .kind = METHOD_CAMPAIGN),
+	ELECTION(Proclaim, "election/proclaim", proclaim_request, only_header,
+			 .kind = METHOD_PROCLAIM, WRITES),
+	ELECTION(Leader, "election/leader", leader_request, leader_response, .kind = METHOD_LEADER),
+	ELECTION(Observe, "election/observe", leader_request, leader_response,
+			 .kind = METHOD_OBSERVE, .streaming = STREAMS_RESPONSES),
+	ELECTION(Resign, "election/resign", resign_request, only_header, .kind = METHOD_RESIGN, WRITES),
 };
+
+Sharing
+method_sharing(const Method *method, const uint8_t *request, size_t length)
+{
+	return method->classify != NULL ? method->classify(request, length) : method->sharing;
+}
 
 /* The first one with which a path begins counts. */
 static const struct

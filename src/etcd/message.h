@@ -16,6 +16,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "etcd/session.h"
+
 typedef enum FieldType
 {
 	FIELD_BOOL,
@@ -46,28 +48,48 @@ struct Message
 	const Field *fields;
 };
 
+/* Which code handles a request. */
 typedef enum MethodKind
 {
-	METHOD_UNARY,				/* one request, one answer */
-	METHOD_LOGIN,				/* the same, with a password */
-	METHOD_WRITE,				/* one request, one answer after a commit */
-	METHOD_STREAMED_ANSWER,		/* one request, whose answer the client takes as a stream */
-	METHOD_LOCK,				/* one request, one answer, perhaps after long */
-	METHOD_OBSERVE,				/* one request, many answers */
-	METHOD_KEEP_ALIVE,			/* requests with an answer each */
-	METHOD_WATCH
+	METHOD_FORWARD,				/* the server, which sends one response per request */
+	METHOD_LOGIN,				/* login.c */
+	METHOD_WATCH,				/* watch.c */
+	METHOD_LOCK,				/* this and the rest: lock.c */
+	METHOD_UNLOCK,
+	METHOD_CAMPAIGN,
+	METHOD_PROCLAIM,
+	METHOD_LEADER,
+	METHOD_OBSERVE,
+	METHOD_RESIGN
 } MethodKind;
 
+typedef enum Streaming
+{
+	STREAMS_NOTHING,
+	STREAMS_RESPONSES,
+	STREAMS_BOTH
+} Streaming;
+
+/* Everything that store-etcd knows about an RPC.  The zero values suit a unary request. */
 typedef struct Method
 {
 	const char *service;		/* "etcdserverpb.KV" */
 	const char *name;			/* "KV/Range", as store_internal.etcd_call() knows it */
 	const char *path;			/* of the JSON gateway, behind "/v3/"; NULL: not there */
 	const char *other_path;		/* an older one, or NULL */
-	MethodKind	kind;
 	const Message *request;
 	const Message *response;
+	MethodKind	kind;
+	Streaming	streaming;
+	const char *wraps;			/* run this method instead; its response becomes field 1 */
+	Sharing		sharing;
+
+	/* Overrides "sharing" if that depends on the request. */
+	Sharing		(*classify) (const uint8_t *request, size_t length);
 } Method;
+
+/* Return the class of requests with which this one can be batched. */
+extern Sharing method_sharing(const Method *method, const uint8_t *request, size_t length);
 
 /* Find a method by the path of a gRPC request, or by that of a JSON request. */
 extern const Method *method_by_grpc_path(const char *path);

@@ -31,7 +31,7 @@ static const int limits_ms[] = {5, 10, 25, 50, 100, 250, 500, 1000, 2500, 5000, 
 typedef struct CallCounts
 {
 	uint64_t	begun;
-	uint64_t	ended[STATUS_COUNT];
+	uint64_t	ended[ETCD_CODE_COUNT];
 	uint64_t	durations[COUNT(limits_ms) + 1];
 	uint64_t	duration_ms;	/* of all */
 } CallCounts;
@@ -47,7 +47,7 @@ metrics_call_begins(const Method *method)
 }
 
 void
-metrics_call_ends(const Method *method, StatusCode status, int64_t duration_ms)
+metrics_call_ends(const Method *method, EtcdCode status, int64_t duration_ms)
 {
 	CallCounts *counts = &calls[method_number(method)];
 	int			i = 0;
@@ -83,10 +83,8 @@ write_labels(Buffer *to, const char *name, const char *code, const Method *metho
 		buffer_printf(to, "grpc_code=\"%s\",", code);
 	buffer_printf(to, "grpc_method=\"%s\",grpc_service=\"%s\",grpc_type=\"%s\"",
 				  strchr(method->name, '/') + 1, method->service,
-				  method->kind == METHOD_STREAMED_ANSWER || method->kind == METHOD_OBSERVE ?
-				  "server_stream" :
-				  method->kind == METHOD_KEEP_ALIVE || method->kind == METHOD_WATCH ?
-				  "bidi_stream" : "unary");
+				  method->streaming == STREAMS_RESPONSES ? "server_stream" :
+				  method->streaming == STREAMS_BOTH ? "bidi_stream" : "unary");
 }
 
 /* Write how long the calls of a method took, unless there were none. */
@@ -127,10 +125,10 @@ write_calls(Buffer *to)
 	}
 	buffer_append_string(to, "# TYPE grpc_server_handled_total counter\n");
 	for (int i = 0; i < method_count(); i++)
-		for (int status = 0; status < STATUS_COUNT; status++)
+		for (int status = 0; status < ETCD_CODE_COUNT; status++)
 		{
 			/* a series for OK from the beginning, so that rates can be computed */
-			if (calls[i].ended[status] == 0 && status != STATUS_OK)
+			if (calls[i].ended[status] == 0 && status != ETCD_OK)
 				continue;
 			write_labels(to, "grpc_server_handled_total", status_name(status),
 						 method_of_number(i));
@@ -230,9 +228,9 @@ report_number(Buffer *to, uint32_t field, uint64_t value)
 static bool
 is_failure(int status)
 {
-	return status == STATUS_UNKNOWN || status == STATUS_DEADLINE_EXCEEDED ||
-		status == STATUS_RESOURCE_EXHAUSTED || status == STATUS_INTERNAL ||
-		status == STATUS_UNAVAILABLE || status == STATUS_DATA_LOSS;
+	return status == ETCD_UNKNOWN || status == ETCD_DEADLINE_EXCEEDED ||
+		status == ETCD_RESOURCE_EXHAUSTED || status == ETCD_INTERNAL ||
+		status == ETCD_UNAVAILABLE || status == ETCD_DATA_LOSS;
 }
 
 void
@@ -246,7 +244,7 @@ metrics_report(Buffer *to)
 	if (id == 0)
 		id = (uint64_t) loop_now() << 22 | (uint64_t) getpid();
 	for (int i = 0; i < method_count(); i++)
-		for (int status = 0; status < STATUS_COUNT; status++)
+		for (int status = 0; status < ETCD_CODE_COUNT; status++)
 		{
 			requests += calls[i].ended[status];
 			failures += is_failure(status) ? calls[i].ended[status] : 0;

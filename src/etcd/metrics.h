@@ -14,7 +14,7 @@
 
 /* Count a call when it begins and when it ends, after so many milliseconds. */
 extern void metrics_call_begins(const Method *method);
-extern void metrics_call_ends(const Method *method, StatusCode status, int64_t duration_ms);
+extern void metrics_call_ends(const Method *method, EtcdCode status, int64_t duration_ms);
 
 /* Count bytes of clients. */
 extern void metrics_traffic(size_t received, size_t sent);

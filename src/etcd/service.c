@@ -30,24 +30,9 @@
 /* Answers of one connection that its client has not read; more calls are refused. */
 #define MAX_UNSENT			(256 * 1024 * 1024)
 
-/* Fields of a RangeRequest. */
-#define RANGE_END			2
-#define RANGE_SERIALIZABLE	7
-
-/* Fields of a TxnRequest, its comparisons, and its operations. */
-#define TXN_COMPARE			1
-#define COMPARE_RANGE_END	64
-#define OP_RANGE			1
-#define OP_TXN				4
-
-/* Transactions within transactions that are looked into. */
-#define MAX_DEPTH			10
-
-/* In place of a status: an error of PostgreSQL follows, its SQLSTATE and its message. */
-#define CALL_FAILED			255
 #define SQLSTATE_LENGTH		5
 
-MemberStatus member = {.version = "3.6.0"};
+MemberStatus member = {.version = ETCD_VERSION};
 
 static SessionPool *pool;
 static bool is_asking_status;
@@ -68,7 +53,7 @@ const uint8_t *
 service_answer(const PGresult *result, size_t *length)
 {
 	*length = 0;
-	if (status_of(result) != STATUS_OK)
+	if (status_of(result) != ETCD_OK)
 		return NULL;
 	*length = (size_t) PQgetlength(result, 0, 0) - 1;
 	return (const uint8_t *) PQgetvalue(result, 0, 0) + 1;
@@ -98,13 +83,13 @@ service_read_revision(const PGresult *result)
 	return revision;
 }
 
-StatusCode
+EtcdCode
 service_error(const PGresult *result, const char **text)
 {
 	const char *state = PQresultErrorField(result, PG_DIAG_SQLSTATE);
 	const char *message = PQresultErrorField(result, PG_DIAG_MESSAGE_PRIMARY);
 
-	if (status_of(result) == CALL_FAILED && PQgetlength(result, 0, 0) > SQLSTATE_LENGTH)
+	if (status_of(result) == ETCD_MARKER_ERROR && PQgetlength(result, 0, 0) > SQLSTATE_LENGTH)
 	{
 		state = PQgetvalue(result, 0, 0) + 1;
 		message = state + SQLSTATE_LENGTH;
@@ -112,12 +97,12 @@ service_error(const PGresult *result, const char **text)
 	*text = ERROR_TIMED_OUT;
 	if (state == NULL || strncmp(state, "RS503", SQLSTATE_LENGTH) == 0 ||
 		strncmp(state, "08", 2) == 0 || strncmp(state, "57P", 3) == 0)
-		return STATUS_UNAVAILABLE;
+		return ETCD_UNAVAILABLE;
 	*text = ERROR_PERMISSION_DENIED;
 	if (strncmp(state, "42501", SQLSTATE_LENGTH) == 0)
-		return STATUS_PERMISSION_DENIED;
+		return ETCD_PERMISSION_DENIED;
 	*text = message;
-	return strncmp(state, "RS500", SQLSTATE_LENGTH) == 0 ? STATUS_UNKNOWN : STATUS_INTERNAL;
+	return strncmp(state, "RS500", SQLSTATE_LENGTH) == 0 ? ETCD_UNKNOWN : ETCD_INTERNAL;
 }
 
 /* Read a StatusResponse. */
@@ -221,35 +206,35 @@ service_is_busy(void)
 }
 
 const char *
-service_read_error(Query *query, const PGresult *result, StatusCode *status)
+service_read_error(Query *query, const PGresult *result, EtcdCode *status)
 {
 	size_t		length;
 	const char *text;
 
-	*status = STATUS_OK;
+	*status = ETCD_OK;
 	if (service_answer(result, &length) != NULL)
 	{
 		service_read_revision(result);
 		return NULL;
 	}
-	if (status_of(result) == ANSWER_PART)
+	if (status_of(result) == ETCD_MARKER_PART)
 	{
 		query_forget(query);
-		*status = STATUS_RESOURCE_EXHAUSTED;
+		*status = ETCD_RESOURCE_EXHAUSTED;
 		return ERROR_TOO_LARGE;
 	}
-	if (status_of(result) < 0 || status_of(result) >= STATUS_COUNT)
+	if (status_of(result) < 0 || status_of(result) >= ETCD_CODE_COUNT)
 	{
 		*status = service_error(result, &text);
 		return text;
 	}
 	/* libpq ends values with a NUL */
-	*status = (StatusCode) status_of(result);
+	*status = (EtcdCode) status_of(result);
 	return PQgetvalue(result, 0, 0) + 1;
 }
 
 const char *
-service_take_answer(Call *call, const PGresult *result, StatusCode *status)
+service_take_answer(Call *call, const PGresult *result, EtcdCode *status)
 {
 	const char *error = service_read_error(call->query, result, status);
 
@@ -263,14 +248,14 @@ static void
 on_answer(void *context, PGresult *result)
 {
 	Call	   *call = context;
-	StatusCode	status;
+	EtcdCode	status;
 	const char *error;
 	size_t		head = 1;
 	size_t		rest = result_rest(result);
 
-	if (status_of(result) == ANSWER_PART)
+	if (status_of(result) == ETCD_MARKER_PART)
 	{
-		head = ANSWER_PART_HEAD;
+		head = ETCD_PART_HEAD;
 		connection_accept(call->connection, call->role);
 	}
 	else if ((error = service_take_answer(call, result, &status)) != NULL)
@@ -284,70 +269,10 @@ on_answer(void *context, PGresult *result)
 	if (rest > 0)
 		return;
 	call->query = NULL;
-	if (call->method->kind == METHOD_KEEP_ALIVE)
+	if (call->method->streaming == STREAMS_BOTH)
 		call_continue(call);
 	else
-		call_end(call, STATUS_OK, NULL);
-}
-
-/* Say whether a transaction, or one within it, looks at ranges, which may be long. */
-static bool
-has_range(const uint8_t *txn, size_t length, int depth)
-{
-	ProtobufReader reader = protobuf_reader(txn, length);
-	ProtobufField part;
-
-	while (protobuf_next(&reader, &part))
-	{
-		ProtobufReader op = protobuf_reader(part.data, part.length);
-		ProtobufField field;
-
-		while (part.type == PROTOBUF_BYTES && protobuf_next(&op, &field))
-		{
-			ProtobufReader request = protobuf_reader(field.data, field.length);
-			ProtobufField option;
-
-			if (part.number == TXN_COMPARE && field.number == COMPARE_RANGE_END)
-				return true;
-			if (part.number == TXN_COMPARE || field.type != PROTOBUF_BYTES)
-				continue;
-			if (field.number == OP_TXN &&
-				(depth == 0 || has_range(field.data, field.length, depth - 1)))
-				return true;
-			while (field.number == OP_RANGE && protobuf_next(&request, &option))
-				if (option.number == RANGE_END)
-					return true;
-		}
-	}
-	return false;
-}
-
-/* Say with which others a call may share its way.  A range of several keys may be long. */
-static Sharing
-sharing_of(const Method *method, const uint8_t *message, size_t length)
-{
-	ProtobufReader reader = protobuf_reader(message, length);
-	ProtobufField field;
-	Sharing		sharing = SHARES_BARRIER;
-
-	if (strcmp(method->name, "KV/Txn") == 0 && has_range(message, length, MAX_DEPTH))
-		return SHARES_NOTHING;
-	if (method->kind == METHOD_WRITE)
-		return SHARES_COMMIT;
-	if (method->kind == METHOD_KEEP_ALIVE)
-		return SHARES_LEADER;
-	if (method->kind == METHOD_WATCH)
-		return SHARES_SNAPSHOT;
-	if (strcmp(method->name, "KV/Range") != 0)
-		return SHARES_NOTHING;
-	while (protobuf_next(&reader, &field))
-	{
-		if (field.number == RANGE_END)
-			return SHARES_NOTHING;
-		if (field.number == RANGE_SERIALIZABLE && field.value != 0)
-			sharing = SHARES_SNAPSHOT;
-	}
-	return sharing;
+		call_end(call, ETCD_OK, NULL);
 }
 
 void
@@ -356,12 +281,12 @@ service_ask(Call *call, const char *role, const char *method, const void *reques
 {
 	if (session_pool_is_full(pool, role) || call->connection->n_unsent > MAX_UNSENT)
 	{
-		call_end(call, STATUS_RESOURCE_EXHAUSTED, ERROR_TOO_MANY_REQUESTS);
+		call_end(call, ETCD_RESOURCE_EXHAUSTED, ERROR_TOO_MANY_REQUESTS);
 		return;
 	}
-	if (call->method->kind == METHOD_KEEP_ALIVE || call->method->kind == METHOD_WATCH)
+	if (call->method->streaming == STREAMS_BOTH)
 		call->deadline = loop_now() + REQUEST_TIMEOUT_MS;
-	call->query = session_call(pool, sharing_of(call->method, request, length), role, method,
+	call->query = session_call(pool, method_sharing(call->method, request, length), role, method,
 							   request, length, call->deadline, done == NULL ? on_answer : done,
 							   call);
 }
@@ -377,23 +302,25 @@ service_query(Sharing sharing, const char *role, const char *method, const void 
 void
 service_message(Call *call, const uint8_t *message, size_t length)
 {
-	if (call->method->kind == METHOD_WATCH)
+	const Method *method = call->method;
+
+	if (method->kind == METHOD_FORWARD)
+		service_ask(call, call->role, method->wraps != NULL ? method->wraps : method->name,
+					message, length, NULL);
+	else if (method->kind == METHOD_WATCH)
 		watch_message(call, message, length);
-	else if (call->method->kind == METHOD_LOGIN)
+	else if (method->kind == METHOD_LOGIN)
 		login_begin(call, message, length);
-	else if (call->method->kind == METHOD_LOCK || call->method->kind == METHOD_OBSERVE)
-		lock_message(call, message, length);
 	else
-		service_ask(call, call->role, call->method->kind == METHOD_STREAMED_ANSWER ?
-					"KV/Range" : call->method->name, message, length, NULL);
+		lock_message(call, message, length);
 }
 
 void
 service_end_of_input(Call *call)
 {
 	/* a watcher goes on; the others have their answer or will get it */
-	if (call->method->kind == METHOD_KEEP_ALIVE)
-		call_end(call, STATUS_OK, NULL);
+	if (call->method->streaming == STREAMS_BOTH && call->method->kind == METHOD_FORWARD)
+		call_end(call, ETCD_OK, NULL);
 }
 
 void

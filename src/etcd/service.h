@@ -57,7 +57,7 @@ extern void service_ask(Call *call, const char *role, const char *method, const 
 extern bool service_is_busy(void);
 
 /* Note that the member has answered; return NULL, or the error, which is in *status. */
-extern const char *service_take_answer(Call *call, const PGresult *result, StatusCode *status);
+extern const char *service_take_answer(Call *call, const PGresult *result, EtcdCode *status);
 
 /*
  * Ask the same for a call that may end before the answer comes.  done() gets it, and gives
@@ -65,7 +65,7 @@ extern const char *service_take_answer(Call *call, const PGresult *result, Statu
  */
 extern Query *service_query(Sharing sharing, const char *role, const char *method,
 							const void *request, size_t length, QueryDone done, void *context);
-extern const char *service_read_error(Query *query, const PGresult *result, StatusCode *status);
+extern const char *service_read_error(Query *query, const PGresult *result, EtcdCode *status);
 
 /* Return the message that the member answered; NULL if it is an error. */
 extern const uint8_t *service_answer(const PGresult *result, size_t *length);
@@ -81,6 +81,6 @@ extern void service_ask_page(Call *call, Sharing sharing, const char *method, co
 extern int64_t service_read_revision(const PGresult *result);
 
 /* Say how the member's error looks to a client. */
-extern StatusCode service_error(const PGresult *result, const char **text);
+extern EtcdCode service_error(const PGresult *result, const char **text);
 
 #endif							/* STORE_ETCD_SERVICE_H */

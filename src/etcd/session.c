@@ -22,6 +22,7 @@
 
 #include "etcd/buffer.h"
 #include "etcd/loop.h"
+#include "protocol/etcd_wire.h"
 
 #define FIRST_RETRY_MS		100
 #define LAST_RETRY_MS		2000
@@ -289,10 +290,10 @@ result_rest(const PGresult *result)
 	const uint8_t *bytes;
 
 	if (PQresultStatus(result) != PGRES_SINGLE_TUPLE ||
-		PQgetlength(result, 0, 0) < ANSWER_PART_HEAD)
+		PQgetlength(result, 0, 0) < ETCD_PART_HEAD)
 		return 0;
 	bytes = (const uint8_t *) PQgetvalue(result, 0, 0);
-	return bytes[0] != ANSWER_PART ? 0 :
+	return bytes[0] != ETCD_MARKER_PART ? 0 :
 		(size_t) bytes[1] << 24 | (size_t) bytes[2] << 16 | (size_t) bytes[3] << 8 | bytes[4];
 }
 
@@ -654,6 +655,7 @@ session_read(Session *session)
 	while (session->n_syncs > 0 && !PQisBusy(session->connection))
 	{
 		PGresult   *result = PQgetResult(session->connection);
+		ExecStatusType status = PQresultStatus(result);
 		Query	   *query = session->query;
 
 		if (PQstatus(session->connection) == CONNECTION_BAD)
@@ -663,10 +665,9 @@ session_read(Session *session)
 		}
 		if (result == NULL)
 			continue;
-		if (PQresultStatus(result) == PGRES_PIPELINE_SYNC)
+		if (status == PGRES_PIPELINE_SYNC)
 			session->n_syncs--;
-		if (session->state == SESSION_READY && query != NULL &&
-			PQresultStatus(result) != PGRES_PIPELINE_SYNC)
+		if (session->state == SESSION_READY && query != NULL && status != PGRES_PIPELINE_SYNC)
 		{
 			if (result_rest(result) > 0)
 			{
@@ -679,7 +680,7 @@ session_read(Session *session)
 			/* an error ends the statement, so those behind the first have no answer */
 			session->query = query->next;
 			query_finish(query, result);
-			if (PQresultStatus(result) == PGRES_FATAL_ERROR)
+			if (status == PGRES_FATAL_ERROR)
 				lose_queries(session);
 			continue;
 		}

@@ -43,13 +43,6 @@ typedef enum Sharing
 #define QUERY_MAX_PARAMETERS	5
 
 /*
- * The first byte of a part of a long answer; behind it are four bytes that say how many bytes
- * of the answer come in later parts.
- */
-#define ANSWER_PART				253
-#define ANSWER_PART_HEAD		5
-
-/*
  * Gets the answer: rows, an error of the member, or NULL if there was none (no
  * session, or it was lost under way: a write may have happened).  The result is
  * the callee's, to clear with PQclear().  The query is gone when this is called,

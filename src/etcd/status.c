@@ -11,34 +11,34 @@ static const struct
 {
 	const char *name;
 	int			http;
-} statuses[STATUS_COUNT] = {
-	[STATUS_OK] = {"OK", 200},
-	[STATUS_CANCELED] = {"Canceled", 499},
-	[STATUS_UNKNOWN] = {"Unknown", 500},
-	[STATUS_INVALID_ARGUMENT] = {"InvalidArgument", 400},
-	[STATUS_DEADLINE_EXCEEDED] = {"DeadlineExceeded", 504},
-	[STATUS_NOT_FOUND] = {"NotFound", 404},
-	[STATUS_ALREADY_EXISTS] = {"AlreadyExists", 409},
-	[STATUS_PERMISSION_DENIED] = {"PermissionDenied", 403},
-	[STATUS_RESOURCE_EXHAUSTED] = {"ResourceExhausted", 429},
-	[STATUS_FAILED_PRECONDITION] = {"FailedPrecondition", 400},
-	[STATUS_ABORTED] = {"Aborted", 409},
-	[STATUS_OUT_OF_RANGE] = {"OutOfRange", 400},
-	[STATUS_UNIMPLEMENTED] = {"Unimplemented", 501},
-	[STATUS_INTERNAL] = {"Internal", 500},
-	[STATUS_UNAVAILABLE] = {"Unavailable", 503},
-	[STATUS_DATA_LOSS] = {"DataLoss", 500},
-	[STATUS_UNAUTHENTICATED] = {"Unauthenticated", 401},
+} statuses[ETCD_CODE_COUNT] = {
+	[ETCD_OK] = {"OK", 200},
+	[ETCD_CANCELED] = {"Canceled", 499},
+	[ETCD_UNKNOWN] = {"Unknown", 500},
+	[ETCD_INVALID_ARGUMENT] = {"InvalidArgument", 400},
+	[ETCD_DEADLINE_EXCEEDED] = {"DeadlineExceeded", 504},
+	[ETCD_NOT_FOUND] = {"NotFound", 404},
+	[ETCD_ALREADY_EXISTS] = {"AlreadyExists", 409},
+	[ETCD_PERMISSION_DENIED] = {"PermissionDenied", 403},
+	[ETCD_RESOURCE_EXHAUSTED] = {"ResourceExhausted", 429},
+	[ETCD_FAILED_PRECONDITION] = {"FailedPrecondition", 400},
+	[ETCD_ABORTED] = {"Aborted", 409},
+	[ETCD_OUT_OF_RANGE] = {"OutOfRange", 400},
+	[ETCD_UNIMPLEMENTED] = {"Unimplemented", 501},
+	[ETCD_INTERNAL] = {"Internal", 500},
+	[ETCD_UNAVAILABLE] = {"Unavailable", 503},
+	[ETCD_DATA_LOSS] = {"DataLoss", 500},
+	[ETCD_UNAUTHENTICATED] = {"Unauthenticated", 401},
 };
 
 const char *
 status_name(int code)
 {
-	return code >= 0 && code < STATUS_COUNT ? statuses[code].name : "Unknown";
+	return code >= 0 && code < ETCD_CODE_COUNT ? statuses[code].name : "Unknown";
 }
 
 int
 status_http(int code)
 {
-	return code >= 0 && code < STATUS_COUNT ? statuses[code].http : 500;
+	return code >= 0 && code < ETCD_CODE_COUNT ? statuses[code].http : 500;
 }

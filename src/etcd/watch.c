@@ -419,7 +419,7 @@ static void
 on_judged(void *context, PGresult *result)
 {
 	Call	   *call = context;
-	StatusCode	status;
+	EtcdCode	status;
 	const char *error = service_take_answer(call, result, &status);
 	Watcher    *watcher = call->watch == NULL ? NULL : call->watch->asked;
 
@@ -428,7 +428,7 @@ on_judged(void *context, PGresult *result)
 		call->watch->asked = NULL;
 		if (error == NULL)
 			begin_watcher(watcher);
-		else if (status == STATUS_UNAVAILABLE)
+		else if (status == ETCD_UNAVAILABLE)
 		{
 			free_watcher(watcher);
 			call_end(call, status, error);
@@ -489,13 +489,13 @@ on_judged_again(void *context, PGresult *result)
 {
 	Call	   *call = context;
 	WatchStream *stream = call->watch;
-	StatusCode	status;
+	EtcdCode	status;
 	const char *error = service_take_answer(call, result, &status);
 
-	if (stream != NULL && status == STATUS_UNAUTHENTICATED)
+	if (stream != NULL && status == ETCD_UNAUTHENTICATED)
 	{
 		/* the token has expired: clients come again by themselves, with a new one */
-		call_end(call, STATUS_UNAVAILABLE, error);
+		call_end(call, ETCD_UNAVAILABLE, error);
 	}
 	else if (stream != NULL)
 	{
@@ -507,7 +507,7 @@ on_judged_again(void *context, PGresult *result)
 		};
 
 		/* any other error says nothing of rights */
-		if ((status == STATUS_PERMISSION_DENIED || status == STATUS_INVALID_ARGUMENT) &&
+		if ((status == ETCD_PERMISSION_DENIED || status == ETCD_INVALID_ARGUMENT) &&
 			has_watcher(stream, stream->judge_id))
 		{
 			remove_watcher(stream, find_place(stream, stream->judge_id));
@@ -677,7 +677,7 @@ watch_message(Call *call, const uint8_t *message, size_t length)
 
 	if (!member.is_known)
 	{
-		call_end(call, STATUS_UNAVAILABLE, ERROR_NO_LEADER);
+		call_end(call, ETCD_UNAVAILABLE, ERROR_NO_LEADER);
 		return;
 	}
 	if (stream == NULL)
@@ -730,7 +730,7 @@ watch_leader_lost(void)
 	{
 		next = stream->next;
 		if (stream->call->needs_leader)
-			call_end(stream->call, STATUS_UNAVAILABLE, ERROR_NO_LEADER);
+			call_end(stream->call, ETCD_UNAVAILABLE, ERROR_NO_LEADER);
 	}
 }
 

@@ -18,6 +18,7 @@
 #define STORE_ETCD_REQUEST_H
 
 #include "common/store.h"
+#include "protocol/etcd_wire.h"
 #include "protocol/protobuf.h"
 
 /* Operations of a transaction, as etcd's --max-txn-ops. */
@@ -37,23 +38,6 @@
 
 /* With those of transactions in it, where etcd has no limit. */
 #define ETCD_MAX_ALL_OPS	1024
-
-/* gRPC's codes, as far as they are used. */
-typedef enum EtcdCode
-{
-	ETCD_OK = 0,
-	ETCD_UNKNOWN = 2,
-	ETCD_INVALID_ARGUMENT = 3,
-	ETCD_NOT_FOUND = 5,
-	ETCD_PERMISSION_DENIED = 7,
-	ETCD_RESOURCE_EXHAUSTED = 8,
-	ETCD_FAILED_PRECONDITION = 9,
-	ETCD_OUT_OF_RANGE = 11,
-	ETCD_UNIMPLEMENTED = 12,
-	ETCD_INTERNAL = 13,
-	ETCD_UNAVAILABLE = 14,
-	ETCD_UNAUTHENTICATED = 16
-} EtcdCode;
 
 /* Why a request is refused: etcd's own words, by which its clients know it. */
 typedef struct EtcdError

@@ -1,0 +1,124 @@
+/*-------------------------------------------------------------------------
+ *
+ * etcd_wire.h
+ *	  Constants shared by store-etcd and the server side of the etcd API.
+ *
+ * store-etcd is built without PostgreSQL's headers, so this file is plain C.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef STORE_ETCD_WIRE_H
+#define STORE_ETCD_WIRE_H
+
+/* The etcd release that the endpoint reports. */
+#define ETCD_VERSION	"3.6.0"
+
+/* gRPC status codes. */
+typedef enum EtcdCode
+{
+	ETCD_OK = 0,
+	ETCD_CANCELED = 1,
+	ETCD_UNKNOWN = 2,
+	ETCD_INVALID_ARGUMENT = 3,
+	ETCD_DEADLINE_EXCEEDED = 4,
+	ETCD_NOT_FOUND = 5,
+	ETCD_ALREADY_EXISTS = 6,
+	ETCD_PERMISSION_DENIED = 7,
+	ETCD_RESOURCE_EXHAUSTED = 8,
+	ETCD_FAILED_PRECONDITION = 9,
+	ETCD_ABORTED = 10,
+	ETCD_OUT_OF_RANGE = 11,
+	ETCD_UNIMPLEMENTED = 12,
+	ETCD_INTERNAL = 13,
+	ETCD_UNAVAILABLE = 14,
+	ETCD_DATA_LOSS = 15,
+	ETCD_UNAUTHENTICATED = 16
+} EtcdCode;
+
+#define ETCD_CODE_COUNT	17
+
+/* etcd clients recognize errors by their exact text. */
+#define ERROR_TIMED_OUT			"etcdserver: request timed out"
+#define ERROR_NO_LEADER			"etcdserver: no leader"
+#define ERROR_STOPPED			"etcdserver: server stopped"
+#define ERROR_TOO_LARGE			"etcdserver: request is too large"
+#define ERROR_TOO_MANY_REQUESTS	"etcdserver: too many requests"
+#define ERROR_PERMISSION_DENIED	"etcdserver: permission denied"
+#define ERROR_AUTH_FAILED \
+	"etcdserver: authentication failed, invalid user ID or password"
+#define ERROR_COMPACTED			"etcdserver: mvcc: required revision has been compacted"
+
+/*
+ * Each row of store_internal.etcd_calls() starts with one byte: ETCD_OK before a response,
+ * another EtcdCode before an error text, or one of these markers.
+ *
+ * ETCD_MARKER_ERROR precedes the SQLSTATE and message of a PostgreSQL error.
+ * ETCD_MARKER_PART starts every part of a long response.  The next four bytes give the total
+ * size of the remaining parts, in network byte order.
+ */
+#define ETCD_MARKER_ERROR	255
+#define ETCD_MARKER_PART	253
+#define ETCD_PART_HEAD		5
+
+/* A role argument with this prefix carries an authentication token instead of a name. */
+#define ETCD_TOKEN_PREFIX	"token:"
+
+/* Upper bound of the configurable request size, and etcd's allowance for gRPC overhead. */
+#define ETCD_REQUEST_BYTES_LIMIT	(10 * 1024 * 1024)
+#define ETCD_GRPC_OVERHEAD_BYTES	(512 * 1024)
+
+/* Protobuf field numbers that both programs use, as PB_<message>_<field>. */
+enum
+{
+	PB_RESPONSE_HEADER = 1,		/* in every response */
+
+	PB_HEADER_CLUSTER_ID = 1,
+	PB_HEADER_MEMBER_ID = 2,
+	PB_HEADER_REVISION = 3,
+	PB_HEADER_RAFT_TERM = 4,
+
+	PB_KV_KEY = 1,
+	PB_KV_CREATE_REVISION = 2,
+	PB_KV_MOD_REVISION = 3,
+	PB_KV_VERSION = 4,
+	PB_KV_VALUE = 5,
+	PB_KV_LEASE = 6,
+
+	PB_RANGE_KEY = 1,
+	PB_RANGE_END = 2,
+	PB_RANGE_SERIALIZABLE = 7,
+
+	PB_TXN_COMPARE = 1,
+	PB_TXN_SUCCESS = 2,
+	PB_TXN_FAILURE = 3,
+
+	PB_COMPARE_RANGE_END = 64,
+
+	PB_OP_RANGE = 1,
+	PB_OP_PUT = 2,
+	PB_OP_DELETE = 3,
+	PB_OP_TXN = 4,
+
+	PB_STATUS_VERSION = 2,
+	PB_STATUS_DB_SIZE = 3,
+	PB_STATUS_LEADER = 4,
+	PB_STATUS_RAFT_INDEX = 5,
+	PB_STATUS_RAFT_TERM = 6,
+	PB_STATUS_APPLIED_INDEX = 7,
+	PB_STATUS_ERRORS = 8,
+	PB_STATUS_DB_SIZE_IN_USE = 9,
+	PB_STATUS_IS_LEARNER = 10,
+	PB_STATUS_STORAGE_VERSION = 11,
+
+	PB_ALARM_RESPONSE_ALARMS = 2,
+
+	PB_ALARM_MEMBER_ID = 1,
+	PB_ALARM_MEMBER_TYPE = 2,
+
+	PB_AUTHENTICATE_NAME = 1,
+	PB_AUTHENTICATE_PASSWORD = 2,
+
+	PB_METRICS_TEXT = 2,
+};
+
+#endif							/* STORE_ETCD_WIRE_H */
