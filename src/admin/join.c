@@ -27,6 +27,7 @@
 #include "cluster/founding.h"
 #include "ipc/worker.h"
 #include "miscadmin.h"
+#include "replication/configuration.h"
 #include "transport/peer_query.h"
 #include "storage/log_store.h"
 #include "storage/row_policy.h"
@@ -265,7 +266,7 @@ ask_to_be_admitted(const char *conninfo, const char *identity, Admission *admiss
 	params[0] = settings_node_name();
 	params[1] = settings_advertise();
 	params[2] = identity;
-	params[3] = psprintf("%d", COMMAND_VERSION);
+	params[3] = psprintf("%d", configuration_supported_version());
 	for (;;)
 	{
 		ErrorData  *error = NULL;

@@ -9,22 +9,18 @@
  */
 #include "common/store.h"
 
-#include "access/genam.h"
 #include "access/htup_details.h"
-#include "access/table.h"
 #include "api/row_builder.h"
 #include "admin/status.h"
 #include "cluster/lock_conflict.h"
-#include "catalog/pg_extension.h"
 #include "catalog/pg_index.h"
 #include "common/clock.h"
 #include "common/compat.h"
+#include "common/release.h"
 #include "funcapi.h"
 #include "ipc/endpoint_status.h"
 #include "ipc/node_status.h"
 #include "utils/builtins.h"
-#include "utils/fmgroids.h"
-#include "utils/rel.h"
 #include "utils/syscache.h"
 #include "utils/uuid.h"
 
@@ -38,34 +34,6 @@ put_version(Row *row, uint8 version)
 	row_put(row, Int32GetDatum(version), version == 0);
 }
 
-/* Return the release of the extension's objects in this database (palloc'd), or NULL. */
-static char *
-installed_release(void)
-{
-	Relation	extensions = table_open(ExtensionRelationId, AccessShareLock);
-	char	   *release = NULL;
-	ScanKeyData key;
-	SysScanDesc scan;
-	HeapTuple	tuple;
-
-	ScanKeyInit(&key, Anum_pg_extension_extname, BTEqualStrategyNumber, F_NAMEEQ,
-				CStringGetDatum("store"));
-	scan = systable_beginscan(extensions, ExtensionNameIndexId, true, NULL, 1, &key);
-	tuple = systable_getnext(scan);
-	if (HeapTupleIsValid(tuple))
-	{
-		bool		isnull;
-		Datum		value = heap_getattr(tuple, Anum_pg_extension_extversion,
-										 RelationGetDescr(extensions), &isnull);
-
-		if (!isnull)
-			release = TextDatumGetCString(value);
-	}
-	systable_endscan(scan);
-	table_close(extensions, AccessShareLock);
-	return release;
-}
-
 /*
  * Say if library and objects are of different releases, as while a member is
  * upgraded: that works, but is not to last.
@@ -73,12 +41,12 @@ installed_release(void)
 static const char *
 release_problem(void)
 {
-	char	   *objects = installed_release();
+	char	   *objects = release_installed_name();
 
 	if (objects == NULL || strcmp(objects, STORE_RELEASE) == 0)
 		return "";
 	return psprintf("the extension's objects are of release %s and its library is of release %s:"
-					" ALTER EXTENSION store UPDATE, or restart the server if its library is the older one",
+					" run ALTER EXTENSION store UPDATE",
 					objects, STORE_RELEASE);
 }
 

@@ -182,22 +182,33 @@ api_version(void)
 	return version;
 }
 
-void
-api_check_version(const Command *command)
+static void
+check_version(const char *feature, uint8 needs, uint8 version)
 {
-	uint8		needs = command_needs(command);
 	char	   *laggards;
 
-	if (needs <= command->version)
+	if (needs <= version)
 		return;
 	laggards = list_laggards(needs);
 	ereport(ERROR,
 			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-			 errmsg("this needs version %d of the protocol, and the cluster uses version %d",
-					needs, command->version),
+			 errmsg("%s needs version %d of the protocol, and the cluster uses version %d",
+					feature, needs, version),
 			 laggards[0] == '\0' ? 0 :
 			 errdetail("Not upgraded yet: %s.", laggards),
-			 errhint("Upgrade the extension's library on every member; the cluster goes on to the newer version by itself. See store.members.")));
+			 errhint("Upgrade the extension's library on every member, then run ALTER EXTENSION store UPDATE on each. See store.members.")));
+}
+
+void
+api_require_version(uint8 needs, const char *feature)
+{
+	check_version(feature, needs, api_version());
+}
+
+void
+api_check_version(const Command *command)
+{
+	check_version("this request", command_needs(command), command->version);
 }
 
 void

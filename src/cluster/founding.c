@@ -16,6 +16,7 @@
 #include "storage/state_machine.h"
 #include "storage/state_copy.h"
 #include "ipc/request.h"
+#include "replication/configuration.h"
 #include "replication/incarnation.h"
 #include "storage/ipc.h"
 #include "storage/table_writer.h"
@@ -135,7 +136,7 @@ founding_describe_cluster(RaftState *state)
 	state->cluster_id = *DatumGetUUIDP(DirectFunctionCall1(gen_random_uuid, (Datum) 0));
 	state->node_id = self.id;
 	state->base_membership.next_id = self.id + 1;
-	state->base_membership.version = COMMAND_VERSION;
+	state->base_membership.version = configuration_supported_version();
 	strlcpy(self.name, settings_node_name(), sizeof(self.name));
 	strlcpy(self.conninfo, settings_advertise(), sizeof(self.conninfo));
 	(void) membership_add(&state->base_membership, &self);
@@ -181,7 +182,9 @@ found_cluster(const FormerMember *former, uint64 applied)
 	Answer		answer = {.kind = ANSWER_INDEX};
 	const char *problem;
 
+	worker_begin("founding a new cluster");
 	founding_describe_cluster(next);
+	worker_commit();
 	next->term = next->base_term = former->state.term + 1;
 	next->base_index = choose_base(find_last_revision(former));
 	next->start = server_identity_next_start(former->state.start);

@@ -122,7 +122,7 @@ begin_admission(const QueuedRecord *record, const struct raft *node,
 		return request_refuse(&record->request, ERRCODE_FEATURE_NOT_SUPPORTED,
 							  psprintf("the cluster uses version %d of the protocol, and the joining node understands versions up to %d",
 									   next.version, request->understands),
-							  NULL, "Upgrade the extension's library on the joining node.");
+							  NULL, "Upgrade the extension's library on the joining node, and run ALTER EXTENSION store UPDATE there.");
 	member = membership_find_name(&next, request->name);
 	if (member != NULL)
 		return admit_again(record, node, member, request);
@@ -411,10 +411,10 @@ membership_change_upgrade(uint64 now_ms, struct raft_event *event, LogEntry *ent
 {
 	static uint64 raised_ms = 0;	/* when it was last proposed */
 	const Membership *current = configuration_current();
-	uint8		common = COMMAND_VERSION;
+	uint8		common = this_node.origin.understands;
 	Membership	next;
 
-	if (current->version >= COMMAND_VERSION || now_ms - raised_ms < UPGRADE_RETRY_MS)
+	if (current->version >= common || now_ms - raised_ms < UPGRADE_RETRY_MS)
 		return false;
 	for (uint32 i = 0; i < current->n_members; i++)
 	{

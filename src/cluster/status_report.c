@@ -58,7 +58,7 @@ status_report_members(const struct raft *node, NodeStatus *status)
 		{
 			member->last_contact = now;
 			member->connection.connected = true;
-			member->understands = COMMAND_VERSION;
+			member->understands = this_node.origin.understands;
 			member->low_on_disk = disk_health_is_low();
 			continue;
 		}

@@ -14,6 +14,12 @@
  */
 #include "replication/configuration.h"
 
+#include "common/release.h"
+#include "ipc/worker.h"
+
+/* How often a member with older SQL objects checks whether they were updated. */
+#define UPDATE_CHECK_MS		100
+
 ThisNode	this_node;
 
 static uint64 current_index;
@@ -29,6 +35,31 @@ learn_addresses(const Membership *membership)
 						   membership->members[i].conninfo);
 }
 
+uint8
+configuration_supported_version(void)
+{
+	return release_installed() >= RELEASE_0_2 ? COMMAND_VERSION : 1;
+}
+
+static void
+read_supported_version(void)
+{
+	worker_begin("checking the extension version");
+	this_node.origin.understands = configuration_supported_version();
+	worker_commit();
+}
+
+void
+configuration_notice_update(uint64 now_ms)
+{
+	static uint64 checked_ms = 0;
+
+	if (this_node.origin.understands == COMMAND_VERSION || now_ms - checked_ms < UPDATE_CHECK_MS)
+		return;
+	checked_ms = now_ms;
+	read_supported_version();
+}
+
 void
 configuration_init(const RaftLogContents *contents)
 {
@@ -37,11 +68,11 @@ configuration_init(const RaftLogContents *contents)
 		.origin = {
 			.cluster_id = contents->state.cluster_id,
 			.incarnation = contents->state.start,
-			.log_end = contents->last_index,
-			.understands = COMMAND_VERSION
+			.log_end = contents->last_index
 		},
 		.transport = transport_create()
 	};
+	read_supported_version();
 	current_index = contents->membership_index;
 	current = contents->membership;
 	previous_index = contents->previous_membership_index;

@@ -30,6 +30,16 @@ typedef struct ThisNode
 
 extern ThisNode this_node;
 
+/*
+ * Return the highest protocol version that both the library and the installed SQL objects
+ * support.  Until ALTER EXTENSION UPDATE, the cluster therefore stays at a version that lets
+ * this member return to its previous library.  For any process; requires a transaction.
+ */
+extern uint8 configuration_supported_version(void);
+
+/* Announce a higher version once the SQL objects were updated.  Call outside a transaction. */
+extern void configuration_notice_update(uint64 now_ms);
+
 /* Begin with what the log has, and with connections to the other members. */
 extern void configuration_init(const RaftLogContents *contents);
 /* Take on a membership: an entry of kind ENTRY_MEMBERSHIP was appended. */

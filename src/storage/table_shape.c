@@ -3,7 +3,7 @@
  * table_shape.c
  *	  What the store's own tables look like.
  *
- * The columns here are those of sql/store--0.1.sql, in the same order.
+ * The columns here are those of the scripts in sql/, in the same order.
  *
  * Copyright (c) 2026, store contributors
  *
@@ -16,6 +16,7 @@
 #include "catalog/pg_class.h"
 #include "catalog/pg_type.h"
 #include "common/compat.h"
+#include "common/release.h"
 #include "storage/key_store.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
@@ -34,6 +35,7 @@ typedef struct TableShape
 	bool		staged;			/* unlogged, with jsonb as the bytes that it is */
 	int			n_columns;
 	const Column *columns;
+	Release		since;			/* the release that added it; omitted for 0.1 */
 } TableShape;
 
 static const Column state[] = {
@@ -246,6 +248,8 @@ shape_problem(bool only_consensus)
 	{
 		const TableShape *shape = &shapes[i];
 
+		if (shape->since > release_installed())
+			continue;
 		if (shape->n_segments == 0)
 			problem = problem_of(shape->name);
 		for (int k = 0; k < shape->n_segments && problem == NULL; k++)

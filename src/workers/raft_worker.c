@@ -433,6 +433,7 @@ raise_version(void)
 {
 	LogEntry	entry;
 
+	configuration_notice_update(worker.now_ms);
 	if (worker.update.state == RAFT_LEADER &&
 		membership_change_upgrade(worker.now_ms, new_event(RAFT_CONFIG_PROPOSED), &entry))
 		step(&entry);

@@ -1,0 +1,73 @@
+/*-------------------------------------------------------------------------
+ *
+ * update.c
+ *	  Support functions for the update scripts.
+ *
+ * A script declares these functions, calls them, and drops them again.
+ *
+ * Copyright (c) 2026, store contributors
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "common/store.h"
+
+#include "access/table.h"
+#include "access/xact.h"
+#include "cluster/founding.h"
+#include "commands/extension.h"
+#include "common/compat.h"
+#include "executor/spi.h"
+#include "storage/table_writer.h"
+#include "utils/builtins.h"
+#include "utils/rel.h"
+
+STORE_FUNCTION(store_begin_update);
+STORE_FUNCTION(store_execute_outside_extension);
+
+Datum
+store_begin_update(PG_FUNCTION_ARGS)
+{
+	Relation	table = table_open_existing(table_oid("raft_state"), AccessShareLock);
+	bool		is_new = table->rd_createSubid != InvalidSubTransactionId;
+
+	table_close(table, AccessShareLock);
+
+	/* Once this member has announced the new protocol version, a crash must not undo it. */
+	ForceSyncCommit();
+
+	/* CREATE EXTENSION runs the update scripts too; its cluster starts at the newest version. */
+	if (is_new)
+	{
+		RaftState	state;
+
+		founding_describe_cluster(&state);
+		log_store_write_state(&state);
+	}
+	PG_RETURN_VOID();
+}
+
+/*
+ * Run a statement as if it were not part of the script.  A GRANT to a user's role would
+ * otherwise be recorded in pg_init_privs, and pg_dump and pg_upgrade would omit it.
+ */
+Datum
+store_execute_outside_extension(PG_FUNCTION_ARGS)
+{
+	char	   *statement = text_to_cstring(PG_GETARG_TEXT_PP(0));
+	bool		was_creating = creating_extension;
+
+	SPI_connect();
+	creating_extension = false;
+	PG_TRY();
+	{
+		if (SPI_execute(statement, false, 0) < 0)
+			elog(ERROR, "could not execute \"%s\"", statement);
+	}
+	PG_FINALLY();
+	{
+		creating_extension = was_creating;
+	}
+	PG_END_TRY();
+	SPI_finish();
+	PG_RETURN_VOID();
+}

@@ -1,0 +1,35 @@
+/*-------------------------------------------------------------------------
+ *
+ * release.h
+ *	  Which release's SQL objects are installed in this database.
+ *
+ * The library is replaced before ALTER EXTENSION UPDATE runs, so it must not assume
+ * that the tables and function declarations are those of its own release.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef STORE_RELEASE_H
+#define STORE_RELEASE_H
+
+#include "common/store.h"
+
+/* Supported releases come last and in order, so they can be compared with >=. */
+typedef enum Release
+{
+	RELEASE_NONE,				/* the extension does not exist */
+	RELEASE_UNKNOWN,			/* for example, newer than this library */
+	RELEASE_PREVIEW,			/* calls itself 0.1, but predates that release */
+	RELEASE_0_1,
+	RELEASE_0_2
+} Release;
+
+/*
+ * Return the installed release.  Requires a transaction.  The result is cached, and
+ * changes when this process sees a committed ALTER EXTENSION UPDATE.
+ */
+extern Release release_installed(void);
+
+/* Return pg_extension.extversion (palloc'd), or NULL without the extension. */
+extern char *release_installed_name(void);
+
+#endif							/* STORE_RELEASE_H */
