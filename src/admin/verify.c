@@ -260,6 +260,7 @@ digest_tables(uint64 index, uint64 floor, TableDigests *digests)
 
 	read_table(table_oid("resources"), &reading, read_resource);
 	read_table(table_oid("keys"), &reading, read_key);
+	digests->resources += state_machine_auxiliary_digest(reading.snapshot);
 	for (int i = 0; i < HISTORY_SEGMENTS; i++)
 	{
 		read_table(segment_oid("events", i), &reading, read_event);

@@ -497,7 +497,7 @@ membership_change_adopt(const QueuedRecord *record)
 	state.node_id = request->node_id;
 	log_store_reset(&state);
 	incarnation_forget();			/* numbers of members mean others there */
-	state_machine_forget_applied();
+	state_machine_clear();
 	epoch_begin_at_commit();
 	worker_commit();
 	request_answer(&record->request, &answer);

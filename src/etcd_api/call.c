@@ -173,7 +173,7 @@ call_write(EtcdCall *call, KeyMethod method, Bytes request)
 		return &ETCD_TOO_LARGE;
 	if (call->needs_space)
 		api_require_space(command.op);
-	command.body = (Jsonb *) cstring_to_text_with_len(request.data, request.length);
+	command.key_request = request;
 	initStringInfo(&call->command);
 	api_encode(&command, &call->command);
 	return NULL;

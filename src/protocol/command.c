@@ -262,6 +262,8 @@ make_header(const Command *command, CommandHeader *header)
 	header->subresource_length = text_length(command->subresource);
 	if (command->body)
 		header->body_length = VARSIZE(command->body);
+	else if (command->op == COMMAND_KEYS)
+		header->body_length = VARHDRSZ + command->key_request.length;
 	else if (command->op == COMMAND_TXN)
 		header->body_length = command->parts.length + sizeof(uint32) * 4;
 }
@@ -318,6 +320,15 @@ command_encode(StringInfo buf, const Command *command)
 	{
 		pad(buf, start, ALIGNOF_INT);
 		appendBinaryStringInfo(buf, (char *) command->body, header.body_length);
+	}
+	else if (command->op == COMMAND_KEYS)
+	{
+		varattrib_4b length;
+
+		SET_VARSIZE(&length, header.body_length);
+		pad(buf, start, ALIGNOF_INT);
+		appendBinaryStringInfo(buf, (char *) &length, VARHDRSZ);
+		appendBinaryStringInfo(buf, command->key_request.data, command->key_request.length);
 	}
 	else if (command->op == COMMAND_TXN)
 	{
@@ -387,11 +398,11 @@ take_padding(const char *data, const char **position, const char *end, int align
 /* Take what is left of the bytes, which must be padding and the body. */
 static const char *
 take_body(const char *data, const char *position, const char *end,
-		  Size body_length, bool is_jsonb, Jsonb **body)
+		  Size body_length, Command *command)
 {
+	bool		is_jsonb = (command->op != COMMAND_KEYS);
 	const char *problem;
 
-	*body = NULL;
 	if (body_length == 0)
 		return position == end ? NULL : "command is longer than it says";
 
@@ -408,7 +419,10 @@ take_body(const char *data, const char *position, const char *end,
 	if (body_length < VARHDRSZ + (is_jsonb ? sizeof(uint32) : 0) ||
 		!VARATT_IS_4B_U(position) || VARSIZE(position) != body_length)
 		return "malformed body in command";
-	*body = (Jsonb *) unconstify(char *, position);
+	if (is_jsonb)
+		command->body = (Jsonb *) unconstify(char *, position);
+	else
+		command->key_request = (Bytes) {position + VARHDRSZ, body_length - VARHDRSZ};
 	return NULL;
 }
 
@@ -622,8 +636,7 @@ decode(const char *data, Size length, Command *command)
 		return problem;
 	if (command->op == COMMAND_TXN)
 		return take_parts(data, position, end, header.body_length, command);
-	return take_body(data, position, end, header.body_length, command->op != COMMAND_KEYS,
-					 &command->body);
+	return take_body(data, position, end, header.body_length, command);
 }
 
 const char *

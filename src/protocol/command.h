@@ -31,7 +31,7 @@
 #ifndef STORE_COMMAND_H
 #define STORE_COMMAND_H
 
-#include "common/store.h"
+#include "common/bytes.h"
 #include "lib/stringinfo.h"
 #include "utils/jsonb.h"
 #include "utils/timestamp.h"
@@ -161,8 +161,8 @@ typedef struct Command
 	Propagation propagation;	/* DELETE */
 	int64		revision;		/* COMPACT: the floor to be; >= 0 */
 	int64		key_method;		/* KEYS: which request it is */
-	Jsonb	   *body;			/* object or patch; KEYS: a bytea with the request;
-								 * NULL for the others */
+	Bytes		key_request;	/* KEYS: its protobuf message */
+	Jsonb	   *body;			/* object or patch; NULL for the others */
 	TxnParts	parts;			/* TXN */
 } Command;
 

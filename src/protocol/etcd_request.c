@@ -44,16 +44,6 @@ const EtcdError ETCD_MALFORMED = {ETCD_INTERNAL, "grpc: error unmarshalling requ
  * ------------------------------------------------------------------------
  */
 
-int
-bytes_compare(Bytes a, Bytes b)
-{
-	int			result = memcmp(a.data, b.data, Min(a.length, b.length));
-
-	if (result != 0)
-		return result;
-	return a.length < b.length ? -1 : a.length > b.length;
-}
-
 bool
 key_range_is_open(const KeyRange *range)
 {

@@ -17,7 +17,7 @@
 #ifndef STORE_ETCD_REQUEST_H
 #define STORE_ETCD_REQUEST_H
 
-#include "common/store.h"
+#include "common/bytes.h"
 #include "protocol/etcd_wire.h"
 #include "protocol/protobuf.h"
 
@@ -69,22 +69,12 @@ extern const EtcdError
 			ETCD_TOO_MANY_CHANGES,
 			ETCD_MALFORMED;
 
-/* Borrowed bytes; length 0 means that there are none. */
-typedef struct Bytes
-{
-	const char *data;
-	Size		length;
-} Bytes;
-
 /* Return the bytes of a field; a number has none. */
 static inline Bytes
 field_bytes(const ProtobufField *field)
 {
 	return (Bytes) {field->data != NULL ? (const char *) field->data : "", field->length};
 }
-
-/* Compare as memcmp() does, the shorter one first. */
-extern int	bytes_compare(Bytes a, Bytes b);
 
 /* A key, or the keys from "key" up to and without "end"; see etcd's RangeRequest. */
 typedef struct KeyRange

@@ -43,7 +43,7 @@ check_bodies(const Command *command)
 	Command		part;
 
 	if (command->op != COMMAND_TXN)
-		return command->body == NULL || command->op == COMMAND_KEYS ? NULL :
+		return command->body == NULL ? NULL :
 			jsonb_bytes_check((char *) command->body, VARSIZE(command->body));
 	while (problem == NULL && txn_next(command, &position, &part))
 		problem = check_bodies(&part);

@@ -18,7 +18,7 @@
 #include "common/compat.h"
 #include "common/store.h"
 #include "lib/stringinfo.h"
-#include "protocol/etcd_request.h"
+#include "common/bytes.h"
 #include "utils/jsonb.h"
 
 typedef struct JsonbWriter

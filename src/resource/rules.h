@@ -76,6 +76,9 @@ typedef struct Outcome
 	/* Of a transaction: what store.txn() returns as results. */
 	Jsonb	   *results;
 
+	/* Of an etcd request: a bytea laid out as key_request.h describes. */
+	Bytes		key_response;
+
 	/* When refused: an error as ereport would have it; detail, hint may be NULL. */
 	int			sqlstate;
 	char	   *message;

@@ -15,6 +15,7 @@
 
 #include "storage/key_request.h"
 #include "nodes/pg_list.h"
+#include "storage/lease_store.h"
 #include "utils/memutils.h"
 
 /* Return the revision as clients see it after what was done so far: that of no change is 1. */
@@ -75,15 +76,6 @@ typedef struct Collector
 	Size		length;			/* of what comes behind it */
 } Collector;
 
-static Bytes
-copy_bytes(Bytes bytes)
-{
-	char	   *copy = palloc(bytes.length + 1);
-
-	memcpy(copy, bytes.data, bytes.length);
-	return (Bytes) {copy, bytes.length};
-}
-
 static void
 keep(Collector *collector, const KeyValue *kv)
 {
@@ -99,8 +91,8 @@ keep(Collector *collector, const KeyValue *kv)
 	}
 	copy = &collector->kept[collector->n_returned++];
 	*copy = *kv;
-	copy->key = copy_bytes(kv->key);
-	copy->value = copy_bytes(kv->value);
+	copy->key = bytes_copy(kv->key, CurrentMemoryContext);
+	copy->value = bytes_copy(kv->value, CurrentMemoryContext);
 	MemoryContextSwitchTo(caller);
 }
 
@@ -415,7 +407,7 @@ doom(void *arg, const KeyValue *kv)
 		return !doomed->too_many;
 	caller = MemoryContextSwitchTo(doomed->context);
 	key = palloc(sizeof(Bytes));
-	*key = copy_bytes(kv->key);
+	*key = bytes_copy(kv->key, CurrentMemoryContext);
 	doomed->keys = lappend(doomed->keys, key);
 	MemoryContextSwitchTo(caller);
 	return true;
@@ -674,10 +666,10 @@ request_grant(KeyStore *store, Bytes message, StringInfo buf)
 		return &ETCD_LEASE_TTL_TOO_LARGE;
 	if (grant.id == 0 || key_store_lease_ttl(store, grant.id) >= 0)
 		return &ETCD_LEASE_EXISTS;
-	if (key_store_count_leases(store, grant.role) >= ETCD_MAX_LEASES)
+	if (lease_store_count(grant.role) >= ETCD_MAX_LEASES)
 		return &ETCD_TOO_MANY_LEASES;
 	grant.ttl = Max(grant.ttl, LEASE_MIN_TTL);
-	key_store_add_lease(store, &grant);
+	lease_store_add(&grant, key_store_command(store)->time);
 	response_number(buf, 2, grant.id);
 	response_number(buf, 3, grant.ttl);
 	return NULL;
@@ -701,9 +693,9 @@ request_revoke(KeyStore *store, Bytes message, StringInfo buf)
 	key_store_scan_lease(store, id, doom, &doomed);
 	(void) delete_all(store, &doomed, buf, false);
 	if (doomed.too_many)
-		key_store_end_lease(store, id);
+		lease_store_end(id);
 	else
-		key_store_remove_lease(store, id);
+		lease_store_remove(id);
 	return NULL;
 }
 

@@ -18,13 +18,13 @@
 #include "catalog/pg_type.h"
 #include "common/compat.h"
 #include "executor/spi.h"
-#include "ipc/lease_clock.h"
 #include "ipc/node_status.h"
 #include "miscadmin.h"
 #include "resource/hash.h"
 #include "resource/kubernetes_object.h"
 #include "storage/event_history.h"
 #include "storage/bufmgr.h"
+#include "storage/lease_store.h"
 #include "storage/table_writer.h"
 #include "storage/tid_cache.h"
 #include "utils/builtins.h"
@@ -33,16 +33,6 @@
 #include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
-
-/* Columns of store.leases, counted from 0. */
-enum
-{
-	LEASES_ID,
-	LEASES_TTL,
-	LEASES_GRANTED_AT,
-	LEASES_ROLE,
-	LEASES_COLUMNS
-};
 
 struct KeyStore
 {
@@ -54,14 +44,11 @@ struct KeyStore
 
 	/* for writing; NULL while reading */
 	TableWriter *writer;
-	TableWriter *leases;		/* NULL until needed */
-	Bytes		lease_role;		/* whose leases were counted last; data NULL: none */
-	int64		n_leases;		/* that it has */
 	KeyChanged	changed;
 	MemoryContext row_context;	/* for large values, while they are looked at */
 	int64		entry;			/* the index of what is being applied */
 	int32		ordinal;		/* changes of it so far */
-	TimestampTz time;
+	const Command *command;
 	Size		answer_bytes;	/* of the entry */
 	Size		change_bytes;
 };
@@ -99,8 +86,6 @@ key_store_open_for_writing(int64 revision, int64 floor, KeyChanged changed)
 void
 key_store_close(KeyStore *store)
 {
-	if (store->leases != NULL)
-		table_writer_close(store->leases);
 	if (store->writer != NULL)
 		table_writer_close(store->writer);
 	else
@@ -132,35 +117,11 @@ key_store_set_floor(KeyStore *store, int64 floor)
  * ------------------------------------------------------------------------
  */
 
-static Datum
-datum_of(Bytes bytes)
-{
-	return PointerGetDatum(cstring_to_text_with_len(bytes.data, bytes.length));
-}
-
-/* Get the bytes of a bytea, detoasted in the current memory context if need be. */
-static Bytes
-bytes_of(Datum value)
-{
-	bytea	   *bytes = DatumGetByteaPP(value);
-
-	return (Bytes) {VARDATA_ANY(bytes), VARSIZE_ANY_EXHDR(bytes)};
-}
-
-static Bytes
-copy_bytes(Bytes bytes, MemoryContext context)
-{
-	char	   *copy = MemoryContextAlloc(context, bytes.length + 1);
-
-	memcpy(copy, bytes.data, bytes.length);
-	return (Bytes) {copy, bytes.length};
-}
-
 static void
 read_row(const Datum *values, bool with_value, KeyValue *kv)
 {
-	kv->key = bytes_of(values[KEYS_KEY]);
-	kv->value = with_value ? bytes_of(values[KEYS_VALUE]) : (Bytes) {"", 0};
+	kv->key = bytes_from_datum(values[KEYS_KEY]);
+	kv->value = with_value ? bytes_from_datum(values[KEYS_VALUE]) : (Bytes) {"", 0};
 	kv->value_size = toast_raw_datum_size(values[KEYS_VALUE]) - VARHDRSZ;
 	kv->create_revision = DatumGetInt64(values[KEYS_CREATE_REVISION]);
 	kv->mod_revision = DatumGetInt64(values[KEYS_MOD_REVISION]);
@@ -204,14 +165,15 @@ range_keys(const KeyRange *range, ScanKeyData *scan_keys)
 	int			n = 0;
 
 	if (range->end.length == 0)
-		ScanKeyInit(&scan_keys[n++], 1, BTEqualStrategyNumber, F_BYTEAEQ, datum_of(range->key));
+		ScanKeyInit(&scan_keys[n++], 1, BTEqualStrategyNumber, F_BYTEAEQ,
+					bytes_to_datum(range->key));
 	else
 	{
 		ScanKeyInit(&scan_keys[n++], 1, BTGreaterEqualStrategyNumber, F_BYTEAGE,
-					datum_of(range->key));
+					bytes_to_datum(range->key));
 		if (!key_range_is_open(range))
 			ScanKeyInit(&scan_keys[n++], 1, BTLessStrategyNumber, F_BYTEALT,
-						datum_of(range->end));
+						bytes_to_datum(range->end));
 	}
 	return n;
 }
@@ -269,12 +231,12 @@ key_range_limit(const KeyRange *range, Datum *end)
 
 	if (range->end.length != 0)
 	{
-		*end = datum_of(range->end);
+		*end = bytes_to_datum(range->end);
 		return !key_range_is_open(range);
 	}
 	next = palloc0(range->key.length + 1);
 	memcpy(next, range->key.data, range->key.length);
-	*end = datum_of((Bytes) {next, range->key.length + 1});
+	*end = bytes_to_datum((Bytes) {next, range->key.length + 1});
 	return true;
 }
 
@@ -284,7 +246,7 @@ scan_past(KeyStore *store, const KeyRange *range, int64 revision, bool with_valu
 {
 	static SPIPlanPtr plan = NULL;
 	Oid			types[] = {BYTEAOID, BYTEAOID, INT8OID};
-	Datum		args[] = {datum_of(range->key), (Datum) 0, Int64GetDatum(revision)};
+	Datum		args[] = {bytes_to_datum(range->key), (Datum) 0, Int64GetDatum(revision)};
 	char		nulls[] = "   ";
 	Snapshot	snapshot = store->snapshot;
 	bool		more = true;
@@ -453,53 +415,10 @@ key_store_find_object(const ResourceKey *key)
  * ------------------------------------------------------------------------
  */
 
-/* Count the leases with this value in the column of an index, and take the ttl of the last one. */
-static int64
-find_leases(KeyStore *store, const char *index_name, Datum value, int64 *ttl)
-{
-	Relation	leases = table_open_existing(table_oid("leases"), AccessShareLock);
-	Relation	index = index_open(get_relname_relid(index_name, RelationGetNamespace(leases)),
-								   AccessShareLock);
-	TupleTableSlot *slot = table_slot_create(leases, NULL);
-	IndexScanDesc scan;
-	ScanKeyData scan_key;
-	bool		isnull = false;
-	int64		n = 0;
-
-	if (store->leases != NULL)
-		table_writer_flush(store->leases);
-	table_equal_keys(index, 1, &value, &isnull, &scan_key);
-	scan = index_beginscan(leases, index, store->snapshot, NULL, 1, 0);
-	index_rescan(scan, &scan_key, 1, NULL, 0);
-	for (; index_getnext_slot(scan, ForwardScanDirection, slot); n++)
-		*ttl = DatumGetInt64(slot_getattr(slot, LEASES_TTL + 1, &isnull));
-	index_endscan(scan);
-	ExecDropSingleTupleTableSlot(slot);
-	index_close(index, AccessShareLock);
-	table_close(leases, AccessShareLock);
-	return n;
-}
-
 int64
 key_store_lease_ttl(KeyStore *store, int64 id)
 {
-	int64		ttl = -1;
-
-	(void) find_leases(store, "leases_pkey", Int64GetDatum(id), &ttl);
-	return ttl;
-}
-
-int64
-key_store_count_leases(KeyStore *store, Bytes role)
-{
-	int64		ttl;
-
-	if (store->lease_role.data == NULL || bytes_compare(store->lease_role, role) != 0)
-	{
-		store->n_leases = find_leases(store, "leases_role", datum_of(role), &ttl);
-		store->lease_role = copy_bytes(role, GetMemoryChunkContext(store));
-	}
-	return store->n_leases;
+	return lease_store_ttl(store->snapshot, id);
 }
 
 void
@@ -514,69 +433,6 @@ key_store_scan_lease(KeyStore *store, int64 id, KeyVisitor visit, void *arg)
 	ScanKeyInit(&scan_key, 1, BTEqualStrategyNumber, F_INT8EQ, Int64GetDatum(id));
 	scan_index(store, index, &scan_key, 1, false, visit, arg);
 	index_close(index, AccessShareLock);
-}
-
-static TableWriter *
-leases_writer(KeyStore *store)
-{
-	if (store->leases == NULL)
-		store->leases = table_writer_open(table_oid("leases"), RowExclusiveLock);
-	return store->leases;
-}
-
-void
-key_store_add_lease(KeyStore *store, const GrantRequest *grant)
-{
-	Datum		values[] = {
-		Int64GetDatum(grant->id), Int64GetDatum(grant->ttl), TimestampTzGetDatum(store->time),
-		datum_of(grant->role)
-	};
-	bool		isnull[lengthof(values)] = {false};
-
-	table_writer_insert(leases_writer(store), values, isnull);
-	store->n_leases++;
-}
-
-/* Find the row of a lease to change it; NULL if there is none. */
-static TupleTableSlot *
-find_lease(KeyStore *store, int64 id)
-{
-	TableWriter *writer = leases_writer(store);
-	Datum		key = Int64GetDatum(id);
-	bool		isnull = false;
-	TupleTableSlot *slot = table_writer_find(writer, table_writer_index(writer, "leases_pkey"),
-											 &key, &isnull);
-
-	if (slot != NULL)
-		table_writer_settle(slot);
-	return slot;
-}
-
-void
-key_store_remove_lease(KeyStore *store, int64 id)
-{
-	TupleTableSlot *slot = find_lease(store, id);
-
-	if (slot == NULL)
-		return;
-	table_writer_delete(store->leases, &slot->tts_tid);
-	store->lease_role.data = NULL;
-	lease_clock_forget(id);
-}
-
-void
-key_store_end_lease(KeyStore *store, int64 id)
-{
-	TupleTableSlot *slot = find_lease(store, id);
-	Datum		values[LEASES_COLUMNS];
-	bool		isnull[LEASES_COLUMNS] = {false};
-
-	if (slot == NULL)
-		return;
-	slot_getallattrs(slot);
-	memcpy(values, slot->tts_values, sizeof(values));
-	values[LEASES_TTL] = Int64GetDatum(0);
-	(void) table_writer_update(store->leases, &slot->tts_tid, values, isnull);
 }
 
 /* ------------------------------------------------------------------------
@@ -614,7 +470,8 @@ key_store_describe(Datum *values, bool *isnull)
 	KubernetesIdentity object;
 
 	memset(&isnull[KEYS_ORIGIN], true, KEYS_COLUMNS - KEYS_ORIGIN);
-	if (!kubernetes_identify(bytes_of(values[KEYS_KEY]), bytes_of(values[KEYS_VALUE]), &object))
+	if (!kubernetes_identify(bytes_from_datum(values[KEYS_KEY]),
+							 bytes_from_datum(values[KEYS_VALUE]), &object))
 		return;
 	if (pg_atomic_read_u32(&progress->no_key_objects))
 		pg_atomic_write_u32(&progress->no_key_objects, 0);
@@ -633,13 +490,19 @@ key_store_describe(Datum *values, bool *isnull)
 }
 
 void
-key_store_begin_entry(KeyStore *store, int64 index, TimestampTz time)
+key_store_begin_entry(KeyStore *store, int64 index, const Command *command)
 {
 	store->entry = index;
 	store->ordinal = 0;
-	store->time = time;
+	store->command = command;
 	store->answer_bytes = 0;
 	store->change_bytes = 0;
+}
+
+const Command *
+key_store_command(const KeyStore *store)
+{
+	return store->command;
 }
 
 bool
@@ -681,7 +544,7 @@ static TupleTableSlot *
 locate_row(KeyStore *store, Bytes key)
 {
 	uint64		hash = hash_key(key);
-	Datum		datum = datum_of(key);
+	Datum		datum = bytes_to_datum(key);
 	bool		isnull = false;
 	ItemPointerData place;
 	TupleTableSlot *slot;
@@ -690,7 +553,7 @@ locate_row(KeyStore *store, Bytes key)
 	{
 		slot = table_writer_fetch(store->writer, place);
 		if (slot != NULL &&
-			bytes_compare(bytes_of(slot_getattr(slot, KEYS_KEY + 1, &isnull)), key) == 0)
+			bytes_compare(bytes_from_datum(slot_getattr(slot, KEYS_KEY + 1, &isnull)), key) == 0)
 			return slot;
 	}
 	slot = table_writer_find(store->writer, store->index, &datum, &isnull);
@@ -713,8 +576,8 @@ find_row(KeyStore *store, Bytes key, KeyValue *before)
 		MemoryContext caller = MemoryContextSwitchTo(store->row_context);
 
 		read_row(slot->tts_values, true, before);
-		before->key = copy_bytes(before->key, caller);
-		before->value = copy_bytes(before->value, caller);
+		before->key = bytes_copy(before->key, caller);
+		before->value = bytes_copy(before->value, caller);
 		MemoryContextSwitchTo(caller);
 		MemoryContextReset(store->row_context);
 	}
@@ -773,7 +636,7 @@ add_event(KeyStore *store, const Datum *after, const bool *after_isnull,
 	values[KEY_EVENTS_ORDINAL] = Int32GetDatum(store->ordinal++);
 	values[KEY_EVENTS_KEY] = after[KEYS_KEY];
 	values[KEY_EVENTS_DELETED] = BoolGetDatum(deleted);
-	values[KEY_EVENTS_AT] = TimestampTzGetDatum(store->time);
+	values[KEY_EVENTS_AT] = TimestampTzGetDatum(store->command->time);
 	if (before != NULL)
 		memcpy(&values[KEY_EVENTS_PREVIOUS], &before->tts_values[KEYS_VALUE],
 			   (KEYS_STORED - KEYS_VALUE) * sizeof(Datum));
@@ -807,15 +670,15 @@ key_store_put(KeyStore *store, Bytes key, const Bytes *value, const int64 *lease
 	}
 	else
 	{
-		values[KEYS_KEY] = datum_of(key);
-		values[KEYS_VALUE] = datum_of((Bytes) {"", 0});
+		values[KEYS_KEY] = bytes_to_datum(key);
+		values[KEYS_VALUE] = bytes_to_datum((Bytes) {"", 0});
 		values[KEYS_CREATE_REVISION] = Int64GetDatum(store->entry);
 		values[KEYS_VERSION] = Int64GetDatum(1);
 		values[KEYS_LEASE] = Int64GetDatum(0);
 	}
 	values[KEYS_MOD_REVISION] = Int64GetDatum(store->entry);
 	if (value != NULL)
-		values[KEYS_VALUE] = datum_of(*value);
+		values[KEYS_VALUE] = bytes_to_datum(*value);
 	if (lease != NULL)
 		values[KEYS_LEASE] = Int64GetDatum(*lease);
 	digest_after = digest_of(store, values, isnull);

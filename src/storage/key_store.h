@@ -65,9 +65,6 @@ extern int64 key_store_newest_change(KeyStore *store, int64 after, int64 upto);
  */
 extern int64 key_store_lease_ttl(KeyStore *store, int64 id);
 
-/* Count the leases of a role. */
-extern int64 key_store_count_leases(KeyStore *store, Bytes role);
-
 /* Call visit() for each key of a lease, in order. */
 extern void key_store_scan_lease(KeyStore *store, int64 id, KeyVisitor visit, void *arg);
 
@@ -77,17 +74,14 @@ extern void key_store_scan_lease(KeyStore *store, int64 id, KeyVisitor visit, vo
  * key_store_put() and _delete() return whether the key existed; what it was, copied, goes to
  * *before unless that is NULL.
  */
-extern void key_store_begin_entry(KeyStore *store, int64 index, TimestampTz time);
+extern void key_store_begin_entry(KeyStore *store, int64 index, const Command *command);
 extern bool key_store_has_changed(const KeyStore *store);
 extern bool key_store_put(KeyStore *store, Bytes key, const Bytes *value, const int64 *lease,
 						  KeyValue *before);
 extern bool key_store_delete(KeyStore *store, Bytes key, KeyValue *before);
-/* Add a lease of the role whose leases were counted just before. */
-extern void key_store_add_lease(KeyStore *store, const GrantRequest *grant);
-extern void key_store_remove_lease(KeyStore *store, int64 id);
 
-/* Let a lease be over, so that the leader goes on with its keys. */
-extern void key_store_end_lease(KeyStore *store, int64 id);
+/* Return the command that is being applied; NULL in a session. */
+extern const Command *key_store_command(const KeyStore *store);
 
 /*
  * Tell whether a request may read so many more bytes: the apply worker limits it, for that is

@@ -17,6 +17,7 @@
 #include "catalog/pg_type.h"
 #include "common/compat.h"
 #include "executor/spi.h"
+#include "storage/cluster_data.h"
 #include "storage/event_history.h"
 #include "storage/key_store.h"
 #include "protocol/jsonb_validate.h"
@@ -28,6 +29,7 @@
 #include "storage/lmgr.h"
 #include "storage/table_writer.h"
 #include "utils/rel.h"
+#include "utils/snapmgr.h"
 
 /* Events that go into one segment before the next is thought of. */
 #define BATCH_ROWS	1000
@@ -57,6 +59,10 @@ static const Part parts[] = {
 		"raft_copied_leases", "leases",
 		"COPY (SELECT * FROM store.raft_leases) TO STDOUT (FORMAT binary)"
 	},
+	[STATE_CLUSTER_DATA] = {
+		"raft_copied_cluster_data", "cluster_data",
+		"COPY (SELECT * FROM store.raft_cluster_data) TO STDOUT (FORMAT binary)"
+	},
 	[STATE_EVENTS] = {
 		"raft_copied_events", "events_all",
 		"COPY (SELECT * FROM store.raft_events"
@@ -75,6 +81,13 @@ state_copy_query(StatePart part)
 	return parts[part].query;
 }
 
+/* Tell whether the installed SQL objects have the tables of a part. */
+static bool
+has_tables(int part)
+{
+	return part != STATE_CLUSTER_DATA || cluster_data_exists();
+}
+
 static void
 execute(const char *statement)
 {
@@ -88,7 +101,10 @@ void
 state_copy_clear(void)
 {
 	for (int part = 0; part < lengthof(parts); part++)
-		table_truncate(parts[part].staging);
+	{
+		if (has_tables(part))
+			table_truncate(parts[part].staging);
+	}
 }
 
 uint64
@@ -210,11 +226,18 @@ state_copy_install(const AppliedPosition *position)
 
 	state_machine_inspect();
 	for (int part = 0; part < N_STATE_PARTS; part++)
-		execute(psprintf("DELETE FROM " STORE_SCHEMA ".%s", parts[part].target));
+	{
+		if (has_tables(part))
+			execute(psprintf("DELETE FROM " STORE_SCHEMA ".%s", parts[part].target));
+	}
 	CommandCounterIncrement();
 
 	for (int part = 0; part < STATE_EVENTS; part++)
-		digest += move_rows((StatePart) part);
+	{
+		if (has_tables(part))
+			digest += move_rows((StatePart) part);
+	}
+	digest += state_machine_auxiliary_digest(SnapshotSelf);
 	if (digest != position->digest)
 		ereport(ERROR,
 				(errcode(ERRCODE_DATA_CORRUPTED),

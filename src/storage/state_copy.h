@@ -26,6 +26,7 @@ typedef enum StatePart
 	STATE_RESOURCES,
 	STATE_KEYS,
 	STATE_LEASES,
+	STATE_CLUSTER_DATA,			/* since COPY_FORMAT 2 */
 	STATE_EVENTS,				/* from here on history */
 	STATE_KEY_EVENTS,
 	N_STATE_PARTS

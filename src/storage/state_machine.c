@@ -22,8 +22,10 @@
 #include "common/compat.h"
 #include "resource/hash.h"
 #include "executor/spi.h"
+#include "storage/cluster_data.h"
 #include "storage/event_history.h"
 #include "storage/key_request.h"
+#include "storage/lease_store.h"
 #include "resource/owners.h"
 #include "resource/resource.h"
 #include "storage/tid_cache.h"
@@ -33,6 +35,7 @@
 #include "storage/table_writer.h"
 #include "resource/transaction.h"
 #include "utils/builtins.h"
+#include "utils/snapmgr.h"
 #include "utils/uuid.h"
 
 /* Rows in one table of applied positions before it is the other's turn. */
@@ -158,6 +161,8 @@ state_machine_tables(void)
 		tables = lappend_oid(tables, segment_oid("events", i));
 		tables = lappend_oid(tables, segment_oid("key_events", i));
 	}
+	if (cluster_data_exists())
+		tables = lappend_oid(tables, table_oid("cluster_data"));
 	return tables;
 }
 
@@ -199,7 +204,8 @@ state_machine_is_empty(void)
 {
 	return table_query_number("SELECT 1::pg_catalog.int8 FROM store.resources"
 						" UNION ALL SELECT 1 FROM store.events UNION ALL SELECT 1 FROM store.keys"
-						" UNION ALL SELECT 1 FROM store.key_events LIMIT 1") == 0;
+						" UNION ALL SELECT 1 FROM store.key_events LIMIT 1") == 0 &&
+		!cluster_data_has_user_data();
 }
 
 /* Look whether rows are missing, by the event of each resource changed since the floor. */
@@ -208,9 +214,9 @@ state_machine_loss(const AppliedPosition *position, uint64 last_event)
 {
 	if (last_event > position->index || (position->index == 0 && !state_machine_is_empty()))
 		return "the store has lost how far its tables are";
-	if (position->digest != 0 &&
-		table_query_number("SELECT 1::pg_catalog.int8 FROM store.resources"
-					 " UNION ALL SELECT 1 FROM store.keys LIMIT 1") == 0)
+	if (table_query_number("SELECT 1::pg_catalog.int8 FROM store.resources"
+						   " UNION ALL SELECT 1 FROM store.keys LIMIT 1") == 0 &&
+		position->digest != state_machine_auxiliary_digest(SnapshotSelf))
 		return "table \"store.resources\" has lost its rows";
 	if (last_event == 0 &&
 		table_query_number("SELECT max(resource_version) FROM store.resources") > (int64) position->floor)
@@ -287,14 +293,23 @@ state_machine_forget_applied(void)
 	floor_index = chain = digest = key_revision = key_floor = 0;
 }
 
-/* Return the sum of the digests of a table's rows. */
-static uint64
-read_digest(const char *name, uint64 (*row_digest) (const Datum *values, const bool *isnull))
+void
+state_machine_clear(void)
+{
+	/* Wait for the apply worker's batch, and keep it out. */
+	LockRelationOid(table_oid("resources"), ShareRowExclusiveLock);
+	table_truncate("leases");
+	cluster_data_forget_cluster();
+	state_machine_forget_applied();
+}
+
+uint64
+state_machine_table_digest(const char *name, Snapshot snapshot, RowDigest row_digest)
 {
 	TableReader reader;
 	uint64		sum = 0;
 
-	table_reader_open(&reader, table_oid(name), NULL);
+	table_reader_open(&reader, table_oid(name), snapshot);
 	while (table_reader_next(&reader, ForwardScanDirection))
 	{
 		MemoryContext caller = MemoryContextSwitchTo(reader.row_context);
@@ -306,14 +321,30 @@ read_digest(const char *name, uint64 (*row_digest) (const Datum *values, const b
 	return sum;
 }
 
+uint64
+state_machine_auxiliary_digest(Snapshot snapshot)
+{
+	uint64		sum = 0;
+
+	if (cluster_data_exists())
+		sum += state_machine_table_digest("cluster_data", snapshot, cluster_data_row_digest);
+	if (lease_store_is_digested(snapshot))
+		sum += state_machine_table_digest("leases", snapshot, lease_store_row_digest);
+	return sum;
+}
+
 void
 state_machine_jump(uint64 index)
 {
 	AppliedPosition position = state_machine_open();
 
 	position.index = position.floor = index;
-	position.digest = read_digest("resources", state_machine_row_digest) +
-		read_digest("keys", key_store_row_digest);
+	position.digest = state_machine_table_digest("resources", NULL, state_machine_row_digest) +
+		state_machine_table_digest("keys", NULL, key_store_row_digest);
+
+	/* This also takes the leases out of the digest until the next command. */
+	cluster_data_forget_cluster();
+	position.digest += state_machine_auxiliary_digest(SnapshotSelf);
 	position.key_revision = position.key_floor = index;
 	state_machine_move_to(&position);
 }
@@ -347,6 +378,15 @@ state_machine_end_entry(const LogEntry *entry)
 	AppliedDigest	link = {entry->index, chain, digest};
 
 	applied_digests_publish(&link);
+}
+
+void
+state_machine_digest_change(uint64 before, uint64 after)
+{
+	uint64		words[] = {before, after};
+
+	chain = digest_bytes(chain, words, sizeof(words));
+	digest += after - before;
 }
 
 /* Digest an outcome.  The words of a refusal are not part of the rules, its code is. */
@@ -555,13 +595,9 @@ write_event(const Command *command, uint64 index, int32 ordinal,
 static void
 note_key_change(uint64 before, uint64 after, const char *kind, const char *namespace)
 {
-	uint64		words[] = {before, after};
-
 	if (kind != NULL)
 		watch_set_add(&machine.changes, kind, namespace);
-
-	chain = digest_bytes(chain, words, sizeof(words));
-	digest += after - before;
+	state_machine_digest_change(before, after);
 }
 
 static KeyStore *
@@ -592,7 +628,6 @@ static void
 apply_keys(const Command *command, uint64 index, Outcome *outcome)
 {
 	KeyStore   *keys = open_keys();
-	bytea	   *request = (bytea *) command->body;
 	StringInfoData answer;
 	const EtcdError *error;
 	int64		revision;
@@ -600,9 +635,8 @@ apply_keys(const Command *command, uint64 index, Outcome *outcome)
 	memset(outcome, 0, sizeof(*outcome));
 	initStringInfo(&answer);
 	appendStringInfoSpaces(&answer, VARHDRSZ + KEY_ANSWER_MESSAGE);
-	key_store_begin_entry(keys, (int64) index, command->time);
-	error = key_request_execute(keys, (KeyMethod) command->key_method,
-								(Bytes) {VARDATA(request), VARSIZE(request) - VARHDRSZ},
+	key_store_begin_entry(keys, (int64) index, command);
+	error = key_request_execute(keys, (KeyMethod) command->key_method, command->key_request,
 								&answer, &revision, NULL);
 	if (error == NULL && key_store_answer_is_cut(keys))
 		error = &ETCD_ANSWER_TOO_LARGE;
@@ -618,7 +652,7 @@ apply_keys(const Command *command, uint64 index, Outcome *outcome)
 	key_revision = key_store_revision(keys);
 	key_floor = key_store_floor(keys);
 	outcome->op = OUTCOME_NOOP;
-	outcome->results = (Jsonb *) answer.data;
+	outcome->key_response = (Bytes) {answer.data, answer.len};
 	if (key_store_has_changed(keys))
 	{
 		outcome->event = EVENT_MODIFIED;
@@ -707,6 +741,8 @@ state_machine_apply(const Command *command, uint64 index, Outcome *outcome)
 	StoredObject schema = {0};
 	ResourceKey of_schema;
 
+	if (command->version >= 2)
+		lease_store_begin_digest();
 	if (command->op == COMMAND_TXN || command->op == COMMAND_COMPACT ||
 		command->op == COMMAND_KEYS)
 	{

@@ -103,7 +103,7 @@ extern void state_machine_apply(const Command *command, uint64 index, Outcome *o
 extern TimestampTz state_machine_first_expiry(void);
 extern void state_machine_set_first_expiry(TimestampTz time);
 
-/* Tell whether there is no resource, no key, and no event. */
+/* Tell whether there is no resource, no key, no event and no etcd user. */
 extern bool state_machine_is_empty(void);
 
 /*
@@ -113,10 +113,23 @@ extern bool state_machine_is_empty(void);
  */
 extern uint64 state_machine_row_digest(const Datum *values, const bool *isnull);
 
+/* Sum the digests of a table's rows; a NULL snapshot is the latest. */
+typedef uint64 (*RowDigest) (const Datum *values, const bool *isnull);
+extern uint64 state_machine_table_digest(const char *name, Snapshot snapshot, RowDigest row_digest);
+
+/* Do the same for all of the digested state but resources and keys. */
+extern uint64 state_machine_auxiliary_digest(Snapshot snapshot);
+
+/* Account for a changed row by its digests before and after the change; 0 for no row. */
+extern void state_machine_digest_change(uint64 before, uint64 after);
+
 /* Go on at a later index, the rows of which have replaced ours. */
 extern void state_machine_move_to(const AppliedPosition *position);
 
-/* Start from the beginning of another log; the machine must be empty. */
+/* Delete what an empty machine may still hold, and start from the beginning of another log. */
+extern void state_machine_clear(void);
+
+/* Forget the applied position. */
 extern void state_machine_forget_applied(void);
 
 /*

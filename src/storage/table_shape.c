@@ -97,6 +97,10 @@ static const Column key_events[] = {
 	{"namespace", TEXTOID}, {"name", TEXTOID}
 };
 
+static const Column cluster_data[] = {
+	{"section", TEXTOID}, {"name", BYTEAOID}, {"value", BYTEAOID}
+};
+
 static const Column result[] = {
 	{"op", TEXTOID}, {"resource_version", INT8OID}, {"object", JSONBOID}
 };
@@ -123,6 +127,8 @@ static const TableShape shapes[] = {
 	{"raft_copied_keys", 0, RELKIND_RELATION, true, KEYS_STORED, keys},
 	{"raft_copied_leases", 0, RELKIND_RELATION, true, COLUMNS(leases)},
 	{"raft_copied_key_events", 0, RELKIND_RELATION, true, COLUMNS(key_events)},
+	{"cluster_data", 0, RELKIND_RELATION, false, COLUMNS(cluster_data), RELEASE_0_2},
+	{"raft_copied_cluster_data", 0, RELKIND_RELATION, true, COLUMNS(cluster_data), RELEASE_0_2},
 	{"result", 0, RELKIND_COMPOSITE_TYPE, false, COLUMNS(result)}
 };
 

@@ -211,7 +211,12 @@ send_answer(const ProposalAnswer *pending)
 	else
 	{
 		answer.op = outcome->op;
-		if (outcome->results != NULL)
+		if (outcome->key_response.data != NULL)
+		{
+			answer.data = unconstify(char *, outcome->key_response.data);
+			answer.length = outcome->key_response.length;
+		}
+		else if (outcome->results != NULL)
 		{
 			answer.data = (char *) outcome->results;
 			answer.length = VARSIZE(outcome->results);

@@ -54,6 +54,7 @@ static struct
 	PeerSession *session;
 
 	/* the copy */
+	uint64		format;
 	AppliedPosition state;
 	uint64		term;
 	bytea	   *membership;
@@ -135,7 +136,8 @@ begin_copy(const NodeStatus *node, const CopyRequest *request)
 		ereport(ERROR,
 				(errcode(ERRCODE_PROTOCOL_VIOLATION),
 				 errmsg("the peer did not say what it has to copy")));
-	if (number(rows, 0) != COPY_FORMAT)
+	worker.format = number(rows, 0);
+	if (worker.format < COPY_FORMAT_0_1 || worker.format > COPY_FORMAT)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("the copy is of format %s, and this server knows format %d",
@@ -231,6 +233,8 @@ pull(StatePart from, StatePart to, CopyPhase phase, uint64 *rows_done, uint64 ro
 	{
 		uint64		n_rows;
 
+		if (part == STATE_CLUSTER_DATA && worker.format == COPY_FORMAT_0_1)
+			continue;
 		worker.length = worker.position = 0;
 		peer_copy_begin(worker.session, state_copy_query((StatePart) part));
 		worker_begin("copying from another member");
@@ -240,7 +244,8 @@ pull(StatePart from, StatePart to, CopyPhase phase, uint64 *rows_done, uint64 ro
 		while (worker.length >= 0)
 			read_more();
 		check_rows(n_rows, worker.rows_sent, "a table");
-		n_before += n_rows;
+		if (part != STATE_CLUSTER_DATA) /* not part of the progress report */
+			n_before += n_rows;
 		*rows_done = n_before;
 		copy_set_received(&worker.progress);
 	}

@@ -234,15 +234,11 @@ static void
 propose_revocation(int64 id)
 {
 	StringInfoData request;
-	bytea	   *body;
 	Command		command = {.op = COMMAND_KEYS, .key_method = KEY_LEASE_REVOKE};
 
 	initStringInfo(&request);
 	response_number(&request, 1, id);
-	body = palloc(VARHDRSZ + request.len);
-	SET_VARSIZE(body, VARHDRSZ + request.len);
-	memcpy(VARDATA(body), request.data, request.len);
-	command.body = (Jsonb *) body;
+	command.key_request = (Bytes) {request.data, request.len};
 	(void) propose(&command);
 }
 

@@ -1,0 +1,56 @@
+/*-------------------------------------------------------------------------
+ *
+ * lease_store.h
+ *	  The etcd leases: store.leases.
+ *
+ * A row holds what was granted.  The remaining time is not replicated; see
+ * ipc/lease_clock.h.
+ *
+ * Release 0.1 left leases out of the state digest, and members of both releases
+ * must compute the same one.  So leases enter it with the first command of
+ * version 2, which leaves a record of that in store.cluster_data.
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef STORE_LEASE_STORE_H
+#define STORE_LEASE_STORE_H
+
+#include "protocol/etcd_request.h"
+#include "utils/snapshot.h"
+#include "utils/timestamp.h"
+
+/* Columns, counted from 0. */
+enum
+{
+	LEASES_ID,
+	LEASES_TTL,
+	LEASES_GRANTED_AT,
+	LEASES_ROLE,
+	LEASES_COLUMNS
+};
+
+/* Return the granted TTL in seconds; 0 after lease_store_end(); -1 if there is no such lease. */
+extern int64 lease_store_ttl(Snapshot snapshot, int64 id);
+
+/* Tell whether leases count in the state digest. */
+extern bool lease_store_is_digested(Snapshot snapshot);
+
+/* Hash a row as it counts there. */
+extern uint64 lease_store_row_digest(const Datum *values, const bool *isnull);
+
+/* The remaining functions are for the state machine only. */
+
+/* Add the leases to the state digest, unless they are in it already. */
+extern void lease_store_begin_digest(void);
+
+/* Count the leases of a role. */
+extern int64 lease_store_count(Bytes role);
+
+/* Insert or delete a lease. */
+extern void lease_store_add(const GrantRequest *grant, TimestampTz time);
+extern void lease_store_remove(int64 id);
+
+/* Set the TTL to 0, so that the leader revokes the remaining keys.  Command version 1 only. */
+extern void lease_store_end(int64 id);
+
+#endif							/* STORE_LEASE_STORE_H */
