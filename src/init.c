@@ -24,6 +24,7 @@
 #include "ipc/listeners.h"
 #include "miscadmin.h"
 #include "storage/tid_cache.h"
+#include "ipc/range_counts.h"
 #include "ipc/read_index.h"
 #include "ipc/request.h"
 #include "cluster/reserved_connections.h"
@@ -51,7 +52,7 @@ static const SharedMemory *const memory[] = {
 	&stats_memory, &progress_memory, &status_memory, &raft_queue_memory, &request_memory,
 	&answer_data_memory, &read_index_memory, &applied_digests_memory, &watchers_memory,
 	&listeners_memory, &copy_memory, &end_session_memory, &incarnation_memory,
-	&reserved_connections_memory, &resolver_memory, &tid_cache_memory,
+	&reserved_connections_memory, &resolver_memory, &tid_cache_memory, &range_counts_memory,
 	&lease_clock_memory, &token_secret_memory, &endpoint_memory
 };
 

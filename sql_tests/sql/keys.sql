@@ -59,11 +59,25 @@ SELECT pg_temp.call('KV/Put', pg_temp.string(1, string_agg(md5(i::text), '')))
 FROM generate_series(1, 64) AS i;
 SELECT pg_temp.call('KV/DeleteRange', pg_temp.string(1, string_agg(md5(i::text), '')))
 FROM generate_series(1, 64) AS i;
--- the apply worker keeps no more than 16 MB for an answer, and goes on
+-- a write whose response would exceed 32 MB is refused, and changes nothing
 SELECT count(pg_temp.call('KV/Put', pg_temp.string(1, 'z' || i)
-	|| pg_temp.string(2, repeat('x', 1500000)))) FROM generate_series(1, 12) AS i;
+	|| pg_temp.string(2, repeat('x', 1500000)))) FROM generate_series(1, 23) AS i;
 SELECT pg_temp.call('KV/DeleteRange', pg_temp.string(1, 'z') || pg_temp.string(2, '{')
 	|| pg_temp.number(3, 1));
+SELECT count(*) FROM store.keys WHERE key >= 'z';
+SELECT pg_temp.string(1, 'z') || pg_temp.string(2, '{') AS all_z \gset
+SELECT pg_temp.call('KV/Txn', pg_temp.message(2, pg_temp.message(2, pg_temp.string(1, 'z')))
+	|| pg_temp.message(2, pg_temp.message(1, :'all_z'))) AS reads_stored_keys;
+SELECT pg_temp.call('KV/Txn', pg_temp.message(2, pg_temp.message(2, pg_temp.string(1, 'z')
+		|| pg_temp.string(2, repeat('x', 1500000))))
+	|| string_agg(pg_temp.message(2, pg_temp.message(1, pg_temp.string(1, 'z'))), ''))
+	AS reads_its_own_put
+FROM generate_series(1, 23);
+SELECT pg_temp.call('KV/Txn', string_agg(pg_temp.message(2, pg_temp.message(2,
+	pg_temp.string(1, 'z' || i) || pg_temp.number(4, 1))), '')) AS puts_with_prev_kv
+FROM generate_series(1, 23) AS i;
+SELECT count(*), min(length(value)) FROM store.keys WHERE key >= 'z';
+SELECT pg_temp.call('KV/DeleteRange', :'all_z');
 SELECT count(*) FROM store.keys WHERE key >= 'z';
 
 -- calls that come together: each with its own outcome, and its own revision
@@ -78,7 +92,7 @@ SELECT count(*), count(DISTINCT answer) FROM store_internal.etcd_calls(
 	(SELECT array_agg(pg_temp.string(1, 'm' || i)) FROM generate_series(1, 1500) AS i),
 	array_fill(NULL::text, '{1500}')) AS answer;
 SELECT count(*), count(DISTINCT mod_revision) FROM store.keys WHERE key >= 'm' AND key < 'n';
--- behind a limit keys are counted up to 1,000 (e8 07), alone to their end (dc 0b)
+-- the count is exact (dc 0b), with or without a limit
 SELECT name, substr(answer, length(answer) - 2) AS last_bytes
 FROM (VALUES ('limit', pg_temp.number(3, 1)), ('count', pg_temp.number(9, 1)))
 		AS ranges (name, options),
@@ -294,7 +308,7 @@ SELECT store_internal.key_condition('', NULL), store_internal.key_condition('\xf
 	store_internal.key_condition('\x61ff', NULL), store_internal.key_condition('a', '\x00');
 DROP OWNED BY regress_store_keys;
 DROP ROLE regress_store_keys;
--- a role has a limited number of leases, and takes none from others
+-- a role can have more leases than the 10,000 of release 0.1
 CREATE ROLE regress_store_keys LOGIN;
 SELECT store.grant_keys('regress_store_keys', 'write', 'k');
 CREATE FUNCTION pg_temp.grant_leases(n integer, role text)
@@ -325,31 +339,17 @@ SELECT max(mod_revision) - 1 AS past FROM store.keys \gset
 SELECT n, (SELECT pg_temp.call('KV/Txn', string_agg(pg_temp.message(2, pg_temp.message(1,
 	pg_temp.string(1, 'w') || pg_temp.number(4, :past))), '')
 	|| pg_temp.message(2, pg_temp.message(2, pg_temp.string(1, 'w')))) FROM generate_series(1, n))
-FROM unnest('{17, 2}'::integer[]) AS n;
+FROM unnest('{33, 2}'::integer[]) AS n;
 SELECT pg_temp.call('KV/DeleteRange', pg_temp.string(1, 'w') || pg_temp.string(2, 'x'));
 
--- nor changes more at once: 23 values of 1.5 MB are too much, alone and in a transaction
+-- a revoke deletes all keys at one revision before it responds, however large they are
 SELECT pg_temp.call('Lease/LeaseGrant', pg_temp.number(1, 1000) || pg_temp.number(2, 7));
 SELECT count(pg_temp.call('KV/Put', pg_temp.string(1, 'w' || i) || pg_temp.number(3, 7)
 	|| pg_temp.string(2, repeat('x', 1500000)))) FROM generate_series(11, 33) AS i;
-SELECT pg_temp.string(1, 'w') || pg_temp.string(2, 'x') AS all_w \gset
-SELECT pg_temp.call('KV/DeleteRange', :'all_w'),
-	pg_temp.call('KV/Txn', pg_temp.message(2, pg_temp.message(3, :'all_w'))) AS in_txn,
-	pg_temp.call('KV/Txn', string_agg(pg_temp.message(2, pg_temp.message(2,
-		pg_temp.string(1, 'w' || i) || pg_temp.string(2, 'small'))), '')) AS puts
-FROM generate_series(11, 33) AS i;
-SELECT count(*), min(length(value)) FROM store.keys WHERE key >= 'w' AND key < 'x';
--- the keys of a lease go nevertheless, and for clients it is gone at once
 SELECT pg_temp.call('Lease/LeaseRevoke', pg_temp.number(1, 7)),
 	pg_temp.call('KV/Put', pg_temp.string(1, 'w') || pg_temp.number(3, 7)) AS uses_it;
-DO $$
-BEGIN
-	FOR i IN 1 .. 6000 LOOP
-		EXIT WHEN NOT EXISTS (SELECT FROM store.leases WHERE id = 7);
-		PERFORM pg_sleep(0.01);
-	END LOOP;
-END
-$$;
+SELECT count(*), count(DISTINCT revision) AS revisions FROM store.key_events
+WHERE key >= 'w' AND previous_lease = 7;
 SELECT count(*) FROM store.keys WHERE key >= 'w' AND key < 'x';
 
 SELECT pg_temp.call('KV/DeleteRange', pg_temp.message(1, '\x00') || pg_temp.message(2, '\x00'));

@@ -19,6 +19,9 @@
 #include "utils/guc.h"
 #include "utils/varlena.h"
 
+/* The inbox must hold the largest request that any member may be set to accept. */
+#define MIN_INBOX_KB	32768
+
 char	   *store_database = NULL;
 char	   *store_node_name = NULL;
 char	   *store_advertise = NULL;
@@ -30,7 +33,10 @@ int			store_request_timeout = 5000;
 int			store_read_consistency = READ_LINEARIZABLE;
 int			store_max_object_size = 1536;
 int			store_max_apply_delay = 2000;
-int			store_inbox_size = 16384;
+int			store_etcd_token_ttl = 3600;
+int			store_etcd_max_txn_ops = ETCD_DEFAULT_TXN_OPS;
+int			store_etcd_max_request_bytes = ETCD_DEFAULT_REQUEST;
+int			store_inbox_size = MIN_INBOX_KB;
 int			store_peer_member = 0;
 int			store_min_free_space = 256;
 int			store_log_segment_size = 262144;
@@ -49,6 +55,14 @@ static const struct config_enum_entry read_consistency_options[] = {
 	{"local", READ_LOCAL, false},
 	{NULL, 0, false}
 };
+
+/* Round up instead of refusing, because release 0.1 accepted smaller values. */
+static bool
+check_inbox_size(int *newval, void **extra, GucSource source)
+{
+	*newval = Max(*newval, MIN_INBOX_KB);
+	return true;
+}
 
 static bool
 check_node_name(char **newval, void **extra, GucSource source)
@@ -106,6 +120,7 @@ static const struct
 	int			max;
 	GucContext	context;
 	int			flags;
+	GucIntCheckHook check;		/* or NULL */
 }			numbers[] = {
 	{"store.heartbeat_interval", "Time between two heartbeats of the leader.",
 	NULL, &store_heartbeat_interval, 100, 5, 60000, PGC_SIGHUP, GUC_UNIT_MS},
@@ -116,7 +131,15 @@ static const struct
 	"So long may a session keep the notification queue full, too; then it is ended.",
 	&store_max_apply_delay, 2000, 10, INT_MAX, PGC_SIGHUP, GUC_UNIT_MS},
 	{"store.inbox_size", "Shared memory for requests and messages on their way to the raft worker.",
-	NULL, &store_inbox_size, 16384, 4 * STORE_MAX_OBJECT_KB, 1048576, PGC_POSTMASTER, GUC_UNIT_KB},
+	NULL, &store_inbox_size, MIN_INBOX_KB, 4 * STORE_MAX_OBJECT_KB, 1048576, PGC_POSTMASTER,
+	GUC_UNIT_KB, check_inbox_size},
+	{"store.etcd_token_ttl", "Time for which an unused etcd authentication token stays valid.",
+	NULL, &store_etcd_token_ttl, 3600, 1, 30 * 86400, PGC_SIGHUP, GUC_UNIT_S},
+	{"store.etcd_max_txn_ops", "Maximum number of operations in an etcd transaction.",
+	NULL, &store_etcd_max_txn_ops, ETCD_DEFAULT_TXN_OPS, 1, ETCD_MAX_TXN_OPS, PGC_SIGHUP, 0},
+	{"store.etcd_max_request_bytes", "Maximum size of an etcd request that writes.",
+	NULL, &store_etcd_max_request_bytes, ETCD_DEFAULT_REQUEST, 1024, ETCD_LARGEST_REQUEST,
+	PGC_SIGHUP, GUC_UNIT_BYTE},
 	{"store.log_segment_size", "Size at which the Raft log moves on to its next segment.",
 	NULL, &store_log_segment_size, 262144, 64, 16777216, PGC_SIGHUP, GUC_UNIT_KB},
 	{"store.min_free_space", "Free disk space below which a node takes no writes but deletes.",
@@ -211,7 +234,7 @@ settings_define(void)
 		DefineCustomIntVariable(numbers[i].name, numbers[i].description, numbers[i].details,
 								numbers[i].value, numbers[i].initial, numbers[i].min,
 								numbers[i].max, numbers[i].context, numbers[i].flags,
-								NULL, NULL, NULL);
+								numbers[i].check, NULL, NULL);
 	MarkGUCPrefixReserved("store");
 }
 

@@ -41,6 +41,15 @@ take_error(MemoryContext caller)
 #define STORE_MAX_OBJECT_KB		2048
 
 /*
+ * Default and largest values of store.etcd_max_txn_ops and store.etcd_max_request_bytes.  The
+ * defaults are etcd's, and the most that command version 1 allows.
+ */
+#define ETCD_DEFAULT_TXN_OPS	128
+#define ETCD_MAX_TXN_OPS		16384
+#define ETCD_DEFAULT_REQUEST	(1536 * 1024)
+#define ETCD_LARGEST_REQUEST	(10 * 1024 * 1024)
+
+/*
  * Our own class of SQLSTATE, "RS", is named after the HTTP status that an API
  * server would answer with.
  */
@@ -69,6 +78,9 @@ extern bool store_leader_lease;
 extern int	store_request_timeout;
 extern int	store_read_consistency;
 extern int	store_max_object_size;
+extern int	store_etcd_token_ttl;	/* in seconds */
+extern int	store_etcd_max_txn_ops;
+extern int	store_etcd_max_request_bytes;
 extern int	store_max_apply_delay;
 extern int	store_inbox_size;
 extern int	store_log_segment_size;

@@ -163,13 +163,23 @@ etcd_make_answer(const EtcdError *error, int64 revision, Bytes message)
  * ------------------------------------------------------------------------
  */
 
+StaticAssertDecl(ETCD_LARGEST_REQUEST <= ETCD_REQUEST_BYTES_LIMIT,
+				 "store-etcd must pass on every request that the setting can allow");
+
+bool
+etcd_is_too_large(Bytes request)
+{
+	return request.length > store_etcd_max_request_bytes ||
+		(request.length > ETCD_DEFAULT_REQUEST && api_version() < 2);
+}
+
 const EtcdError *
 call_write(EtcdCall *call, KeyMethod method, Bytes request)
 {
 	Command		command = {.op = COMMAND_KEYS, .key_method = method};
 
 	api_check_write("store_internal.etcd_call()");
-	if (request.length > ETCD_MAX_REQUEST)
+	if (etcd_is_too_large(request))
 		return &ETCD_TOO_LARGE;
 	if (call->needs_space)
 		api_require_space(command.op);

@@ -91,6 +91,9 @@ extern void etcd_begin_answer(StringInfo buf, EtcdCode code);
 extern void etcd_append_header(StringInfo buf, int64 revision);
 extern Datum etcd_end_answer(StringInfo buf);
 
+/* Check a write against the size limit, which cannot be raised beside members of 0.1. */
+extern bool etcd_is_too_large(Bytes request);
+
 /* Encode the call's command.  The batch submits it, and answers once it is applied. */
 extern const EtcdError *call_write(EtcdCall *call, KeyMethod method, Bytes request);
 

@@ -72,7 +72,7 @@ etcd_txn(EtcdCall *call, StringInfo buf)
 
 	if (txn_is_read_only(txn))
 		return call_read(call, KEY_TXN, txn_is_serializable(txn));
-	if (call->request.length <= ETCD_MAX_REQUEST && has_become_read(call->view, txn))
+	if (!etcd_is_too_large(call->request) && has_become_read(call->view, txn))
 		return call_read(call, KEY_TXN, false);
 	call->may_take_long = txn_may_take_long(txn);
 	return call_write(call, KEY_TXN, call->request);

@@ -54,7 +54,7 @@ decode_delete(Bytes message, EtcdRequest *request)
 static const EtcdError *
 decode_txn(Bytes message, EtcdRequest *request)
 {
-	return etcd_decode_txn(message, &request->txn);
+	return etcd_decode_txn(message, store_etcd_max_txn_ops, &request->txn);
 }
 
 static const EtcdError *

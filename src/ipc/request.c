@@ -88,6 +88,7 @@ typedef struct RequestSlot
 typedef struct RequestShared
 {
 	pg_atomic_uint64 next_sequence;
+	pg_atomic_uint64 progressing;	/* see request_note_progress() */
 	pg_atomic_uint32 n_sleepers;	/* slots with a wait_index */
 
 	/* spare slots that are free: the first n_spare of these numbers */
@@ -369,6 +370,26 @@ submit(QueuedKind kind, const WriteRequest *requests, int n, bool again, uint64 
 	return last != NULL;
 }
 
+void
+request_note_progress(const RequestId *id)
+{
+	pg_atomic_write_u64(&shared->progressing, id->sequence);
+}
+
+/* Tell whether one of these requests has made progress since the last call. */
+static bool
+has_progressed(const WriteRequest *requests, int n)
+{
+	for (int i = 0; i < n; i++)
+	{
+		uint64		sequence = requests[i].id.sequence;
+
+		if (pg_atomic_compare_exchange_u64(&shared->progressing, &sequence, 0))
+			return true;
+	}
+	return false;
+}
+
 static void
 wait_for_answers(QueuedKind kind, const WriteRequest *requests, int n, uint64 deadline)
 {
@@ -507,6 +528,8 @@ call(QueuedKind kind, WriteRequest *requests, int n)
 	{
 		(void) submit(kind, requests, n, false, deadline);
 		wait_for_answers(kind, requests, n, deadline);
+		while (has_progressed(requests, n))
+			wait_for_answers(kind, requests, n, monotonic_ms() + store_request_timeout);
 		for (int i = 0; i < n; i++)
 			take_answer(&requests[i].id, &requests[i].answer);
 	}

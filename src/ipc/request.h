@@ -182,4 +182,7 @@ extern bool request_any_sleeper(void);
 /* Wake those who sleep in request_wait_applied(). */
 extern void request_wake_applied(uint64 applied);
 
+/* Extend the timeout of a request that takes long to apply, such as a large deletion. */
+extern void request_note_progress(const RequestId *id);
+
 #endif							/* STORE_REQUEST_H */

@@ -9,6 +9,10 @@
  */
 #include "protocol/etcd_request.h"
 
+/* Limits where etcd has none: all operations, nested ones included, and levels of nesting. */
+#define MAX_ALL_OPS(max_ops)	Max(1024, 2 * (max_ops))
+#define MAX_NESTING				128
+
 #define ERROR_TEXT(name, code, text) const EtcdError name = {code, "etcdserver: " text}
 
 ERROR_TEXT(ETCD_EMPTY_KEY, ETCD_INVALID_ARGUMENT, "key is not provided");
@@ -25,7 +29,7 @@ ERROR_TEXT(ETCD_LEASE_NOT_FOUND, ETCD_NOT_FOUND, "requested lease not found");
 ERROR_TEXT(ETCD_LEASE_EXISTS, ETCD_FAILED_PRECONDITION, "lease already exists");
 ERROR_TEXT(ETCD_LEASE_TTL_TOO_LARGE, ETCD_OUT_OF_RANGE, "too large lease TTL");
 ERROR_TEXT(ETCD_TOO_MANY_LEASES, ETCD_RESOURCE_EXHAUSTED,
-		   "too many leases: a role may have 10000 at a time");
+		   "too many leases: the role has reached its limit");
 ERROR_TEXT(ETCD_TOO_LARGE, ETCD_INVALID_ARGUMENT, "request is too large");
 ERROR_TEXT(ETCD_NO_USER, ETCD_INVALID_ARGUMENT, "user name is empty");
 ERROR_TEXT(ETCD_INVALID_TOKEN, ETCD_UNAUTHENTICATED, "invalid auth token");
@@ -33,6 +37,8 @@ ERROR_TEXT(ETCD_DENIED, ETCD_PERMISSION_DENIED, "permission denied");
 ERROR_TEXT(ETCD_KEY_TOO_LONG, ETCD_INVALID_ARGUMENT, "key is longer than 2048 bytes");
 ERROR_TEXT(ETCD_ANSWER_TOO_LARGE, ETCD_UNKNOWN,
 		   "the response is too large; what was to be written was written");
+ERROR_TEXT(ETCD_RESPONSE_TOO_LARGE, ETCD_INVALID_ARGUMENT,
+		   "response would be too large; nothing was changed");
 ERROR_TEXT(ETCD_TOO_MANY_CHANGES, ETCD_INVALID_ARGUMENT,
 		   "too much is changed at once: take a part of the keys at a time");
 
@@ -43,6 +49,12 @@ const EtcdError ETCD_MALFORMED = {ETCD_INTERNAL, "grpc: error unmarshalling requ
  * Keys
  * ------------------------------------------------------------------------
  */
+
+Bytes
+key_successor(Bytes key, MemoryContext context)
+{
+	return (Bytes) {bytes_copy(key, context).data, key.length + 1};
+}
 
 bool
 key_range_is_open(const KeyRange *range)
@@ -254,14 +266,19 @@ decode_compare(Bytes message, KeyCompare *compare)
 	return end_of(&reader);
 }
 
-static const EtcdError *decode_txn(Bytes message, int max_ops, int *n_all, KeyTxn *txn);
+/* The size of a transaction so far, nested ones included. */
+typedef struct TxnSize
+{
+	int			max_ops;
+	int			n_ops;
+	int			depth;
+} TxnSize;
 
-/*
- * Decode an operation; max_ops: of a transaction in it; n_all: operations so
- * far, nested ones included.
- */
+static const EtcdError *decode_txn(Bytes message, int max_ops, TxnSize *size, KeyTxn *txn);
+
+/* Decode an operation; max_ops: of a transaction in it. */
 static const EtcdError *
-decode_op(Bytes message, int max_ops, int *n_all, KeyOp *op)
+decode_op(Bytes message, int max_ops, TxnSize *size, KeyOp *op)
 {
 	ProtobufReader	reader = protobuf_reader(message.data, message.length);
 	ProtobufField	field;
@@ -288,7 +305,7 @@ decode_op(Bytes message, int max_ops, int *n_all, KeyOp *op)
 			return etcd_decode_delete(part, &op->u.delete);
 		case KEY_OP_TXN:
 			op->u.txn = palloc0(sizeof(KeyTxn));
-			return decode_txn(part, max_ops, n_all, op->u.txn);
+			return decode_txn(part, max_ops, size, op->u.txn);
 	}
 	return &ETCD_KEY_NOT_FOUND;	/* an empty operation */
 }
@@ -313,7 +330,7 @@ count_parts(Bytes message, int *counts)
  * around it: so the depth is limited, too.
  */
 static const EtcdError *
-decode_txn(Bytes message, int max_ops, int *n_all, KeyTxn *txn)
+decode_txn(Bytes message, int max_ops, TxnSize *size, KeyTxn *txn)
 {
 	ProtobufReader	reader = protobuf_reader(message.data, message.length);
 	ProtobufField		field;
@@ -324,8 +341,8 @@ decode_txn(Bytes message, int max_ops, int *n_all, KeyTxn *txn)
 	if (!count_parts(message, counts))
 		return &ETCD_MALFORMED;
 	most = Max(Max(counts[0], counts[1]), counts[2]);
-	*n_all += counts[1] + counts[2];
-	if (most > max_ops || *n_all > ETCD_MAX_ALL_OPS)
+	size->n_ops += counts[1] + counts[2];
+	if (most > max_ops || size->n_ops > size->max_ops || size->depth++ > MAX_NESTING)
 		return &ETCD_TOO_MANY_OPS;
 	txn->compares = palloc(Max(counts[0], 1) * sizeof(KeyCompare));
 	txn->success = palloc(Max(counts[1], 1) * sizeof(KeyOp));
@@ -346,10 +363,11 @@ decode_txn(Bytes message, int max_ops, int *n_all, KeyTxn *txn)
 				error = &ETCD_EMPTY_KEY;
 		}
 		else if (field.number == 2)
-			error = decode_op(part, max_ops - most, n_all, &txn->success[txn->n_success++]);
+			error = decode_op(part, max_ops - most, size, &txn->success[txn->n_success++]);
 		else if (field.number == 3)
-			error = decode_op(part, max_ops - most, n_all, &txn->failure[txn->n_failure++]);
+			error = decode_op(part, max_ops - most, size, &txn->failure[txn->n_failure++]);
 	}
+	size->depth--;
 	return error;
 }
 
@@ -362,9 +380,20 @@ typedef struct Writes
 {
 	int			n_puts;
 	int			n_deletes;
-	Bytes		puts[ETCD_MAX_ALL_OPS];
-	KeyRange	deletes[ETCD_MAX_ALL_OPS];
+	int			capacity;		/* of both arrays */
+	Bytes	   *puts;
+	KeyRange	deletes[FLEXIBLE_ARRAY_MEMBER];
 } Writes;
+
+static Writes *
+make_writes(int capacity)
+{
+	Writes	   *writes = palloc(sizeof(Writes) + capacity * (sizeof(KeyRange) + sizeof(Bytes)));
+
+	writes->capacity = capacity;
+	writes->puts = (Bytes *) &writes->deletes[capacity];
+	return writes;
+}
 
 static bool
 has_put(const Writes *writes, int from, int to, Bytes key)
@@ -403,7 +432,7 @@ static bool collect_writes(const KeyOp *ops, int n_ops, Writes *writes);
 static bool
 collect_nested(const KeyTxn *txn, int n_own_deletes, Writes *writes)
 {
-	Writes	   *branch = palloc(sizeof(Writes));
+	Writes	   *branch = make_writes(writes->capacity);
 	int			n_before = writes->n_puts;
 
 	for (int side = 0; side < 2; side++)
@@ -461,17 +490,26 @@ collect_writes(const KeyOp *ops, int n_ops, Writes *writes)
 }
 
 const EtcdError *
-etcd_decode_txn(Bytes message, KeyTxn *request)
+etcd_decode_accepted_txn(Bytes message, KeyTxn *request)
+{
+	TxnSize		size = {MAX_ALL_OPS(ETCD_MAX_TXN_OPS)};
+
+	memset(request, 0, sizeof(*request));
+	return decode_txn(message, ETCD_MAX_TXN_OPS, &size, request);
+}
+
+const EtcdError *
+etcd_decode_txn(Bytes message, int max_ops, KeyTxn *request)
 {
 	const EtcdError *error;
 	Writes	   *writes;
-	int			n_all = 0;
+	TxnSize		size = {MAX_ALL_OPS(max_ops)};
 
 	memset(request, 0, sizeof(*request));
-	error = decode_txn(message, ETCD_MAX_TXN_OPS, &n_all, request);
+	error = decode_txn(message, max_ops, &size, request);
 	if (error != NULL)
 		return error;
-	writes = palloc(sizeof(Writes));
+	writes = make_writes(size.n_ops);
 	for (int side = 0; side < 2 && error == NULL; side++)
 	{
 		writes->n_puts = writes->n_deletes = 0;

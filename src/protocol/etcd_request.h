@@ -21,12 +21,6 @@
 #include "protocol/etcd_wire.h"
 #include "protocol/protobuf.h"
 
-/* Operations of a transaction, as etcd's --max-txn-ops. */
-#define ETCD_MAX_TXN_OPS	128
-
-/* Bytes of a request that changes something, as etcd's --max-request-bytes. */
-#define ETCD_MAX_REQUEST	(1536 * 1024)
-
 /*
  * Bytes of a key.  etcd has no limit of its own; here a key must fit into an index, on
  * every member alike.
@@ -34,10 +28,8 @@
 #define ETCD_MAX_KEY		2048
 
 /* Leases of one role, of which etcd has no limit either: none can fill the tables. */
-#define ETCD_MAX_LEASES		10000
-
-/* With those of transactions in it, where etcd has no limit. */
-#define ETCD_MAX_ALL_OPS	1024
+#define ETCD_MAX_LEASES		200000
+#define ETCD_MAX_LEASES_V1	10000	/* in command version 1 */
 
 /* Why a request is refused: etcd's own words, by which its clients know it. */
 typedef struct EtcdError
@@ -66,6 +58,7 @@ extern const EtcdError
 			ETCD_DENIED,
 			ETCD_KEY_TOO_LONG,
 			ETCD_ANSWER_TOO_LARGE,
+			ETCD_RESPONSE_TOO_LARGE,
 			ETCD_TOO_MANY_CHANGES,
 			ETCD_MALFORMED;
 
@@ -82,6 +75,9 @@ typedef struct KeyRange
 	Bytes		key;
 	Bytes		end;			/* length 0: just the key; "\0": all from it on */
 } KeyRange;
+
+/* Return the smallest key that is greater than this one. */
+extern Bytes key_successor(Bytes key, MemoryContext context);
 
 extern bool key_range_is_open(const KeyRange *range);
 extern bool key_range_contains(const KeyRange *range, Bytes key);
@@ -211,7 +207,10 @@ extern const EtcdError *etcd_decode_range(Bytes message, RangeRequest *request);
 extern const EtcdError *etcd_decode_put(Bytes message, PutRequest *request);
 extern const EtcdError *etcd_decode_delete(Bytes message, DeleteRequest *request);
 extern const EtcdError *etcd_decode_grant(Bytes message, GrantRequest *request);
-extern const EtcdError *etcd_decode_txn(Bytes message, KeyTxn *request);
+extern const EtcdError *etcd_decode_txn(Bytes message, int max_ops, KeyTxn *request);
+
+/* Decode a transaction that etcd_decode_txn() has accepted, under any member's setting. */
+extern const EtcdError *etcd_decode_accepted_txn(Bytes message, KeyTxn *request);
 
 /* Return the name in an AuthenticateRequest, palloc'd. */
 extern char *etcd_decode_name(Bytes message);

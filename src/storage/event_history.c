@@ -26,6 +26,7 @@
 #include "storage/lmgr.h"
 #include "storage/segment_ring.h"
 #include "storage/table_writer.h"
+#include "utils/memutils.h"
 
 /*
  * A segment is full at this part of store.history_size, or when its first
@@ -142,10 +143,14 @@ history_add(HistoryKind kind, Datum *values, bool *isnull)
 
 	if (history->writer == NULL)
 	{
+		/* The caller's context may last for one row only. */
+		MemoryContext caller = MemoryContextSwitchTo(TopTransactionContext);
+
 		if (is_full(history, time))
 			(void) segment_ring_move_on(&history->ring);
 		history->writer = table_writer_open(current_segment(history)->table, RowExclusiveLock);
 		table_writer_appends(history->writer);
+		MemoryContextSwitchTo(caller);
 	}
 	segment = current_segment(history);
 	if (segment->first == 0)

@@ -14,337 +14,41 @@
 #include "postgres.h"
 
 #include "storage/key_request.h"
+#include "common/int.h"
 #include "nodes/pg_list.h"
 #include "storage/lease_store.h"
 #include "utils/memutils.h"
 
-/* Return the revision as clients see it after what was done so far: that of no change is 1. */
-static int64
-current_revision(const KeyStore *store)
-{
-	return Max(key_store_revision(store), 1);
-}
-
 /*
- * Append what a key was to an answer, and free it.  The apply worker must not fail for want of
- * memory, nor take much: it leaves out what is too much, and says so in the end.
- */
-static void
-answer_previous(KeyStore *store, StringInfo buf, int field, KeyValue *before)
-{
-	if (key_store_takes_answer(store, before->key.length + before->value.length))
-		response_key(buf, field, before);
-	pfree(unconstify(char *, before->key.data));
-	pfree(unconstify(char *, before->value.data));
-}
-
-/* Return how many bytes it counts to look at a key, whether or not it gets into the answer. */
-static Size
-cost_of_look(const KeyValue *kv)
-{
-	return KEY_VISIT_BYTES + kv->key.length + kv->value.length;
-}
-
-/* ------------------------------------------------------------------------
- * Range
- * ------------------------------------------------------------------------
- */
-
-/*
- * Behind the limit of a request, keys are counted until there are so many: each page of a long
- * list would else cost as much as the list.
- */
-#define COUNTED_KEYS	1000
-
-/* Keys on their way into an answer. */
-typedef struct Collector
-{
-	KeyStore   *store;
-	const RangeRequest *request;
-	MemoryContext context;
-	StringInfo	buf;			/* NULL: they are kept, to be sorted */
-	bool		may_stop;		/* behind the limit there is only something to count */
-	int64		count;			/* all of the range, or -1 if it stopped */
-	int64		n_matching;		/* those that are asked for */
-	int64		n_returned;
-	int64		n_allocated;
-	KeyValue   *kept;
-
-	/* for an answer in parts */
-	bool		in_parts;
-	Bytes		next;			/* the part is full: where the next one begins */
-	Size		length;			/* of what comes behind it */
-} Collector;
-
-static void
-keep(Collector *collector, const KeyValue *kv)
-{
-	MemoryContext caller = MemoryContextSwitchTo(collector->context);
-	KeyValue   *copy;
-
-	if (collector->n_returned == collector->n_allocated)
-	{
-		collector->n_allocated = Max(64, 2 * collector->n_allocated);
-		collector->kept = collector->kept == NULL ?
-			palloc(collector->n_allocated * sizeof(KeyValue)) :
-			repalloc_huge(collector->kept, collector->n_allocated * sizeof(KeyValue));
-	}
-	copy = &collector->kept[collector->n_returned++];
-	*copy = *kv;
-	copy->key = bytes_copy(kv->key, CurrentMemoryContext);
-	copy->value = bytes_copy(kv->value, CurrentMemoryContext);
-	MemoryContextSwitchTo(caller);
-}
-
-static bool
-is_between(int64 value, int64 min, int64 max)
-{
-	return (min == 0 || value >= min) && (max == 0 || value <= max);
-}
-
-/*
- * Return what a request sees of a key.  Keys alone come from an index in etcd
- * that has no leases.
- */
-static KeyValue
-shown(const RangeRequest *request, const KeyValue *kv)
-{
-	KeyValue	copy = *kv;
-
-	if (request->keys_only)
-		copy.value.length = 0;
-	if (request->keys_only && request->target != SORT_VALUE)
-		copy.lease = 0;
-	return copy;
-}
-
-static bool
-has_filters(const RangeRequest *request)
-{
-	return request->min_mod != 0 || request->max_mod != 0 ||
-		request->min_create != 0 || request->max_create != 0;
-}
-
-/*
- * Tell whether the limit is reached before keys are sorted.  Without an order
- * etcd sorts those that it has found by then, which are one more.
+ * Tell whether a write's response is measured before anything changes.  Command version 1
+ * instead cuts a response that is too large, and reports an error although it has written.
  */
 static bool
-is_cut_before_sort(const Collector *collector)
+measures_first(const KeyStore *store)
 {
-	const RangeRequest *request = collector->request;
+	const Command *command = key_store_command(store);
 
-	return request->order == SORT_NONE && request->limit > 0 && !has_filters(request) &&
-		collector->n_returned > request->limit;
+	return command != NULL && command->version >= 2;
 }
 
-/* Add a key to the answer; or only its length, once the part is full. */
-static void
-add_key(Collector *collector, const KeyValue *kv)
-{
-	KeyValue	copy = *kv;
-
-	collector->n_returned++;
-	if (collector->next.data != NULL)
-	{
-		copy.value.length = kv->value_size;
-		copy = shown(collector->request, &copy);
-		collector->length += response_key_size(2, &copy);
-		return;
-	}
-	copy = shown(collector->request, &copy);
-	response_key(collector->buf, 2, &copy);
-	if (collector->in_parts && collector->buf->len >= KEY_PART_BYTES)
-	{
-		/* the next key is greater by a byte at least, which is 0 behind a copy */
-		collector->next.data = MemoryContextAllocZero(collector->context, kv->key.length + 1);
-		collector->next.length = kv->key.length + 1;
-		memcpy(unconstify(char *, collector->next.data), kv->key.data, kv->key.length);
-	}
-}
-
-static bool
-collect(void *arg, const KeyValue *kv)
-{
-	Collector  *collector = (Collector *) arg;
-	const RangeRequest *request = collector->request;
-
-	if (!key_store_takes_answer(collector->store, cost_of_look(kv)))
-		return false;
-	collector->count++;
-	if (request->count_only ||
-		!is_between(kv->mod_revision, request->min_mod, request->max_mod) ||
-		!is_between(kv->create_revision, request->min_create, request->max_create))
-		return true;
-	collector->n_matching++;
-	if (collector->may_stop && collector->n_matching > request->limit)
-	{
-		if (collector->count < COUNTED_KEYS)
-			collector->count = -1;
-		return false;
-	}
-	if (collector->buf == NULL)
-	{
-		/* what is kept takes memory once more */
-		if (!is_cut_before_sort(collector) &&
-			key_store_takes_answer(collector->store, kv->key.length + kv->value.length))
-			keep(collector, kv);
-	}
-	else if (request->limit <= 0 || collector->n_returned < request->limit)
-	{
-		bool		was_full = (collector->next.data != NULL);
-
-		add_key(collector, kv);
-		return was_full || collector->next.data == NULL;
-	}
-	return true;
-}
-
-static int
-compare_numbers(int64 a, int64 b)
-{
-	return a < b ? -1 : a > b;
-}
-
-static int
-compare_keys(const void *a, const void *b, void *arg)
-{
-	const RangeRequest *request = (const RangeRequest *) arg;
-	const KeyValue *first = (const KeyValue *) a;
-	const KeyValue *second = (const KeyValue *) b;
-	int			order = 0;
-
-	switch (request->target)
-	{
-		case SORT_KEY:
-			order = bytes_compare(first->key, second->key);
-			break;
-		case SORT_VERSION:
-			order = compare_numbers(first->version, second->version);
-			break;
-		case SORT_CREATE:
-			order = compare_numbers(first->create_revision, second->create_revision);
-			break;
-		case SORT_MOD:
-			order = compare_numbers(first->mod_revision, second->mod_revision);
-			break;
-		case SORT_VALUE:
-			order = bytes_compare(first->value, second->value);
-			break;
-	}
-	return request->order == SORT_DESCEND ? -order : order;
-}
-
-static bool
-is_in_order(const RangeRequest *request)
-{
-	return request->target == SORT_KEY && request->order != SORT_DESCEND;
-}
-
+/* Conclude the checks of a request: refuse it, or let it run to its end. */
 static const EtcdError *
-check_revision(const KeyStore *store, int64 revision)
+admit(KeyStore *store, const EtcdError *error)
 {
-	if (revision > current_revision(store))
-		return &ETCD_FUTURE_REVISION;
-	if (revision > 0 && revision < key_store_floor(store))
-		return &ETCD_COMPACTED;
+	if (error != NULL || !measures_first(store))
+		return error;
+	if (key_store_answer_is_cut(store))
+		return &ETCD_RESPONSE_TOO_LARGE;
+	key_store_lift_limits(store);
 	return NULL;
 }
 
-/* End the message of a range. */
+/* Append what a key was to an answer. */
 static void
-end_range(StringInfo buf, const RangeRequest *request, const Collector *collector)
+answer_previous(KeyStore *store, StringInfo buf, int field, const KeyValue *before)
 {
-	response_number(buf, 3, request->limit > 0 && collector->n_matching > request->limit);
-	response_number(buf, 4, collector->count);
-}
-
-/*
- * Measure what does not fit into the first part of an answer.  Values are not fetched for that.
- */
-static void
-measure_rest(KeyStore *store, Collector *collector, RangeRest *rest)
-{
-	int64		n_returned = collector->n_returned;
-
-	rest->request = *collector->request;
-	rest->request.range.key = collector->next;
-	key_store_scan(store, &rest->request.range, 0, false, collect, collector);
-	rest->request.limit = collector->n_returned - n_returned;
-	initStringInfo(&rest->end);
-}
-
-static void
-execute_range(KeyStore *store, const RangeRequest *request, StringInfo buf, RangeRest *rest)
-{
-	Collector	collector = {
-		.store = store, .request = request, .context = CurrentMemoryContext
-	};
-	bool		with_values = !request->count_only &&
-		(!request->keys_only || request->target == SORT_VALUE);
-	bool		is_past = request->revision > 0 && request->revision < current_revision(store);
-
-	if (is_in_order(request))
-		collector.buf = buf;
-	collector.may_stop = !is_past && request->limit > 0 && collector.buf != NULL &&
-		!has_filters(request);
-	collector.in_parts = rest != NULL && !is_past && collector.buf != NULL;
-	if (request->count_only && !is_past)
-		collector.count = -1;
-	else
-		key_store_scan(store, &request->range, Max(request->revision, 0), with_values,
-					   collect, &collector);
-	if (collector.next.data != NULL)
-		measure_rest(store, &collector, rest);
-	if (collector.count < 0)
-		collector.count = key_store_count(store, &request->range,
-										  request->count_only ? 0 : COUNTED_KEYS);
-	if (collector.buf == NULL && collector.n_returned > 0)
-	{
-		int64		n = collector.n_returned;
-
-		qsort_arg(collector.kept, n, sizeof(KeyValue), compare_keys,
-				  unconstify(RangeRequest *, request));
-		if (request->limit > 0)
-			n = Min(n, request->limit);
-		for (int64 i = 0; i < n; i++)
-		{
-			KeyValue	copy = shown(request, &collector.kept[i]);
-
-			response_key(buf, 2, &copy);
-		}
-	}
-	if (collector.next.data == NULL)
-		end_range(buf, request, &collector);
-	else
-	{
-		end_range(&rest->end, request, &collector);
-		rest->length = collector.length + rest->end.len;
-	}
-}
-
-void
-key_range_continue(KeyStore *store, RangeRest *rest, StringInfo buf)
-{
-	Collector	collector = {
-		.store = store, .request = &rest->request, .context = CurrentMemoryContext, .buf = buf,
-		.in_parts = true, .may_stop = true
-	};
-	int			start = buf->len;
-	bool		is_last;
-
-	if (rest->request.limit > 0)
-		key_store_scan(store, &rest->request.range, 0, !rest->request.keys_only, collect,
-					   &collector);
-	rest->request.limit -= collector.n_returned;
-	is_last = rest->request.limit == 0 || collector.next.data == NULL;
-	if (is_last)
-		appendBinaryStringInfo(buf, rest->end.data, rest->end.len);
-	else
-		rest->request.range.key = collector.next;
-	rest->length -= buf->len - start;
-	if (is_last && rest->length != 0)
-		elog(ERROR, "a range of keys has another length than was measured");
+	if (key_store_takes_answer(store, before->key.length + before->value.length))
+		response_key(buf, field, before);
 }
 
 /* ------------------------------------------------------------------------
@@ -383,67 +87,65 @@ execute_put(KeyStore *store, const PutRequest *request, StringInfo buf)
 										request->prev_kv ? &before : NULL);
 
 	if (request->prev_kv && existed)
+	{
 		answer_previous(store, buf, 2, &before);
+		pfree(unconstify(char *, before.key.data));
+		pfree(unconstify(char *, before.value.data));
+	}
 }
 
-/* Keys on their way out. */
-typedef struct Doomed
+/* A deletion of many keys.  Each is handled while it is visited, so memory stays flat. */
+typedef struct Deletion
 {
-	KeyStore   *limit;			/* for one request; NULL: that was looked at before */
-	MemoryContext context;		/* of the list; NULL: only look if they are too many */
-	List	   *keys;
-	bool		too_many;		/* these are the first ones */
-} Doomed;
+	KeyStore   *store;
+	bool		prev_kv;
+	StringInfo	buf;
+	int64		n_keys;
+	bool		too_many;
+} Deletion;
 
 static bool
-doom(void *arg, const KeyValue *kv)
+measure_key(void *arg, const KeyValue *kv)
 {
-	Doomed	   *doomed = (Doomed *) arg;
-	MemoryContext caller;
-	Bytes	   *key;
+	Deletion   *deletion = (Deletion *) arg;
 
-	doomed->too_many = doomed->limit != NULL && !key_store_takes_change(doomed->limit, kv);
-	if (doomed->too_many || doomed->context == NULL)
-		return !doomed->too_many;
-	caller = MemoryContextSwitchTo(doomed->context);
-	key = palloc(sizeof(Bytes));
-	*key = bytes_copy(kv->key, CurrentMemoryContext);
-	doomed->keys = lappend(doomed->keys, key);
-	MemoryContextSwitchTo(caller);
+	deletion->n_keys++;
+	deletion->too_many = !key_store_takes_change(deletion->store, kv);
+	return !deletion->too_many &&
+		(!deletion->prev_kv ||
+		 key_store_takes_answer(deletion->store, response_key_size(3, kv) + kv->value_size));
+}
+
+static bool
+delete_key(void *arg, const KeyValue *kv)
+{
+	Deletion   *deletion = (Deletion *) arg;
+
+	deletion->n_keys++;
+	if (deletion->prev_kv)
+		answer_previous(deletion->store, deletion->buf, 3, kv);
+	key_store_delete_visited(deletion->store);
 	return true;
 }
 
-static int
-delete_all(KeyStore *store, const Doomed *doomed, StringInfo buf, bool prev_kv)
-{
-	ListCell   *lc;
-
-	foreach(lc, doomed->keys)
-	{
-		KeyValue	before;
-
-		if (key_store_delete(store, *(Bytes *) lfirst(lc), prev_kv ? &before : NULL) && prev_kv)
-			answer_previous(store, buf, 3, &before);
-	}
-	return list_length(doomed->keys);
-}
-
+/* Check the limits, and add the number of keys to *n_deleted. */
 static const EtcdError *
-check_delete(KeyStore *store, const DeleteRequest *request)
+check_delete(KeyStore *store, const DeleteRequest *request, int64 *n_deleted)
 {
-	Doomed		doomed = {.limit = store};
+	Deletion	deletion = {store, request->prev_kv && measures_first(store)};
 
-	key_store_scan(store, &request->range, 0, false, doom, &doomed);
-	return doomed.too_many ? &ETCD_TOO_MANY_CHANGES : NULL;
+	key_store_scan(store, &request->range, 0, false, measure_key, &deletion);
+	*n_deleted += deletion.n_keys;
+	return deletion.too_many ? &ETCD_TOO_MANY_CHANGES : NULL;
 }
 
 static void
 execute_delete(KeyStore *store, const DeleteRequest *request, StringInfo buf)
 {
-	Doomed		doomed = {.context = CurrentMemoryContext};
+	Deletion	deletion = {store, request->prev_kv, buf};
 
-	key_store_scan(store, &request->range, 0, false, doom, &doomed);
-	response_number(buf, 2, delete_all(store, &doomed, buf, request->prev_kv));
+	key_store_scan(store, &request->range, 0, request->prev_kv, delete_key, &deletion);
+	response_number(buf, 2, deletion.n_keys);
 }
 
 /* ------------------------------------------------------------------------
@@ -556,30 +258,93 @@ key_txn_only_reads(KeyStore *store, KeyTxn *txn)
 	return txn_branch_only_reads(txn, txn->succeeded);
 }
 
+/* What the operations checked so far will have done when the next one is executed. */
+typedef struct EarlierWrites
+{
+	List	   *puts;			/* PutRequest */
+	int64		n_deleted;		/* at most */
+} EarlierWrites;
+
+/* Charge an upper bound of what an operation returns from the keys that were put before it. */
+static void
+measure_earlier_puts(KeyStore *store, const KeyRange *range, const EarlierWrites *earlier)
+{
+	ListCell   *lc;
+
+	if (!key_store_takes_answer(store, list_length(earlier->puts)))
+		return;
+	foreach(lc, earlier->puts)
+	{
+		const PutRequest *put = lfirst(lc);
+		KeyValue	kv = {put->key, put->value};
+
+		if (key_range_contains(range, put->key))
+			(void) key_store_takes_answer(store, cost_of_look(&kv));
+	}
+}
+
+/*
+ * Charge an upper bound of a read's cost by executing it on the state before the transaction.
+ * Each key deleted earlier in it may bring another one within the limit.
+ */
+static void
+measure_range(KeyStore *store, RangeRequest request, const EarlierWrites *earlier)
+{
+	StringInfoData discarded;
+
+	if (request.limit > 0 && pg_add_s64_overflow(request.limit, earlier->n_deleted, &request.limit))
+		request.limit = 0;
+	initStringInfo(&discarded);
+	key_range_execute(store, &request, &discarded, NULL);
+	pfree(discarded.data);
+	measure_earlier_puts(store, &request.range, earlier);
+}
+
+static const EtcdError *check_txn(KeyStore *store, const KeyTxn *txn, EarlierWrites *earlier);
+
 static const EtcdError *
-check_txn(KeyStore *store, const KeyTxn *txn)
+check_op(KeyStore *store, KeyOp *op, EarlierWrites *earlier)
+{
+	const EtcdError *error = NULL;
+	Size		previous_size = 0;
+
+	switch (op->kind)
+	{
+		case KEY_OP_RANGE:
+			if (op->u.range.revision < 0)
+				return &ETCD_COMPACTED; /* outside of transactions it means the newest */
+			error = key_range_check_revision(store, op->u.range.revision);
+			if (error == NULL && measures_first(store))
+				measure_range(store, op->u.range, earlier);
+			break;
+		case KEY_OP_PUT:
+			error = check_put(store, &op->u.put);
+			if (error == NULL && !key_store_takes_put(store, op->u.put.key, &previous_size))
+				return &ETCD_TOO_MANY_CHANGES;
+			if (op->u.put.prev_kv && measures_first(store))
+				(void) key_store_takes_answer(store, op->u.put.key.length + previous_size);
+			earlier->puts = lappend(earlier->puts, &op->u.put);
+			break;
+		case KEY_OP_DELETE:
+			error = check_delete(store, &op->u.delete, &earlier->n_deleted);
+			if (op->u.delete.prev_kv && measures_first(store))
+				measure_earlier_puts(store, &op->u.delete.range, earlier);
+			break;
+		case KEY_OP_TXN:
+			return check_txn(store, op->u.txn, earlier);
+	}
+	return error;
+}
+
+static const EtcdError *
+check_txn(KeyStore *store, const KeyTxn *txn, EarlierWrites *earlier)
 {
 	const EtcdError *error = NULL;
 	int			n_ops;
 	KeyOp	   *ops = branch_of(txn, &n_ops);
 
 	for (int i = 0; i < n_ops && error == NULL; i++)
-	{
-		if (ops[i].kind == KEY_OP_RANGE && ops[i].u.range.revision < 0)
-			error = &ETCD_COMPACTED;	/* outside of transactions it means the newest */
-		else if (ops[i].kind == KEY_OP_RANGE)
-			error = check_revision(store, ops[i].u.range.revision);
-		else if (ops[i].kind == KEY_OP_PUT)
-		{
-			error = check_put(store, &ops[i].u.put);
-			if (error == NULL && !key_store_takes_put(store, ops[i].u.put.key))
-				error = &ETCD_TOO_MANY_CHANGES;
-		}
-		else if (ops[i].kind == KEY_OP_DELETE)
-			error = check_delete(store, &ops[i].u.delete);
-		else if (ops[i].kind == KEY_OP_TXN)
-			error = check_txn(store, ops[i].u.txn);
-	}
+		error = check_op(store, &ops[i], earlier);
 	return error;
 }
 
@@ -600,7 +365,7 @@ execute_txn(KeyStore *store, const KeyTxn *txn, StringInfo buf)
 		/* The header comes first, and has the revision that the operation leads to. */
 		initStringInfo(&body);
 		if (op->kind == KEY_OP_RANGE)
-			execute_range(store, &op->u.range, &body, NULL);
+			key_range_execute(store, &op->u.range, &body, NULL);
 		else if (op->kind == KEY_OP_PUT)
 			execute_put(store, &op->u.put, &body);
 		else if (op->kind == KEY_OP_DELETE)
@@ -627,12 +392,17 @@ static const EtcdError *
 request_txn(KeyStore *store, Bytes message, StringInfo buf)
 {
 	KeyTxn		txn;
-	const EtcdError *error = etcd_decode_txn(message, &txn);
+	EarlierWrites earlier = {NIL, 0};
+	const Command *command = key_store_command(store);
+	const EtcdError *error = command != NULL && command->version < 2 ?
+		etcd_decode_txn(message, ETCD_DEFAULT_TXN_OPS, &txn) :
+		etcd_decode_accepted_txn(message, &txn);
 
 	if (error != NULL)
 		return error;
 	choose_branches(store, &txn);
-	error = key_store_answer_is_cut(store) ? &ETCD_TOO_LARGE : check_txn(store, &txn);
+	error = key_store_answer_is_cut(store) ? &ETCD_TOO_LARGE :
+		admit(store, check_txn(store, &txn, &earlier));
 	if (error == NULL)
 		execute_txn(store, &txn, buf);
 	return error;
@@ -666,7 +436,8 @@ request_grant(KeyStore *store, Bytes message, StringInfo buf)
 		return &ETCD_LEASE_TTL_TOO_LARGE;
 	if (grant.id == 0 || key_store_lease_ttl(store, grant.id) >= 0)
 		return &ETCD_LEASE_EXISTS;
-	if (lease_store_count(grant.role) >= ETCD_MAX_LEASES)
+	if (lease_store_count(grant.role) >=
+		(key_store_command(store)->version >= 2 ? ETCD_MAX_LEASES : ETCD_MAX_LEASES_V1))
 		return &ETCD_TOO_MANY_LEASES;
 	grant.ttl = Max(grant.ttl, LEASE_MIN_TTL);
 	lease_store_add(&grant, key_store_command(store)->time);
@@ -675,14 +446,20 @@ request_grant(KeyStore *store, Bytes message, StringInfo buf)
 	return NULL;
 }
 
+static bool
+revoke_key(void *arg, const KeyValue *kv)
+{
+	return measure_key(arg, kv) && delete_key(arg, kv);
+}
+
 /*
- * Revoke a lease.  All of its keys go at one revision; or if they are very many, at several,
- * between which others can write.
+ * Revoke a lease and delete all of its keys at one revision.  Command version 1 stops at its
+ * limit, and leaves the rest to further commands of the leader.
  */
 static const EtcdError *
 request_revoke(KeyStore *store, Bytes message, StringInfo buf)
 {
-	Doomed		doomed = {.limit = store,.context = CurrentMemoryContext};
+	Deletion	deletion = {store};
 	int64		id;
 	const EtcdError *error = etcd_decode_numbers(message, &id, 1);
 
@@ -690,9 +467,10 @@ request_revoke(KeyStore *store, Bytes message, StringInfo buf)
 		return error;
 	if (key_store_lease_ttl(store, id) < 0)
 		return &ETCD_LEASE_NOT_FOUND;
-	key_store_scan_lease(store, id, doom, &doomed);
-	(void) delete_all(store, &doomed, buf, false);
-	if (doomed.too_many)
+	key_store_scan_lease(store, id,
+						 key_store_command(store)->version >= 2 ? delete_key : revoke_key,
+						 &deletion);
+	if (deletion.too_many)
 		lease_store_end(id);
 	else
 		lease_store_remove(id);
@@ -707,18 +485,19 @@ key_request_execute(KeyStore *store, KeyMethod method, Bytes request, StringInfo
 	RangeRequest range;
 	PutRequest	put;
 	DeleteRequest delete;
+	int64		n_deleted = 0;
 
 	switch (method)
 	{
 		case KEY_RANGE:
 			error = etcd_decode_range(request, &range);
 			if (error == NULL)
-				error = check_revision(store, range.revision);
+				error = key_range_check_revision(store, range.revision);
 			if (error == NULL)
-				execute_range(store, &range, buf, rest);
+				key_range_execute(store, &range, buf, rest);
 			if (rest != NULL && rest->length > MaxAllocSize)
 			{
-				error = &ETCD_ANSWER_TOO_LARGE;
+				error = &ETCD_RESPONSE_TOO_LARGE;
 				rest->length = 0;
 			}
 			break;
@@ -732,7 +511,7 @@ key_request_execute(KeyStore *store, KeyMethod method, Bytes request, StringInfo
 		case KEY_DELETE_RANGE:
 			error = etcd_decode_delete(request, &delete);
 			if (error == NULL)
-				error = check_delete(store, &delete);
+				error = admit(store, check_delete(store, &delete, &n_deleted));
 			if (error == NULL)
 				execute_delete(store, &delete, buf);
 			break;

@@ -16,7 +16,7 @@
 
 #include "common/store.h"
 #include "lib/stringinfo.h"
-#include "storage/key_store.h"
+#include "storage/key_range.h"
 
 /* In the log, so the values are for ever. */
 typedef enum KeyMethod
@@ -47,17 +47,6 @@ typedef enum KeyMethod
 #define LEASE_MIN_TTL	2
 #define LEASE_MAX_TTL	INT64CONST(9000000000)
 
-/* A long answer to a range is made in parts of about so many bytes. */
-#define KEY_PART_BYTES	(1024 * 1024)
-
-/* What comes behind the parts that were made. */
-typedef struct RangeRest
-{
-	RangeRequest request;		/* for the keys that are left, and as many */
-	StringInfoData end;			/* of the message */
-	Size		length;			/* of all that is left; 0: nothing */
-} RangeRest;
-
 /*
  * Execute a request; the answer is appended to buf.  Returns NULL, or why it is refused:
  * then nothing has changed.  *revision is that of the header.  With a rest, which must be all
@@ -65,9 +54,6 @@ typedef struct RangeRest
  */
 extern const EtcdError *key_request_execute(KeyStore *store, KeyMethod method, Bytes request,
 											StringInfo buf, int64 *revision, RangeRest *rest);
-
-/* Append the next part; the keys must be open with the same snapshot. */
-extern void key_range_continue(KeyStore *store, RangeRest *rest, StringInfo buf);
 
 /* Tell whether a transaction only reads, as the keys are now, and choose its branches. */
 extern bool key_txn_only_reads(KeyStore *store, KeyTxn *txn);

@@ -19,11 +19,14 @@
 #include "common/compat.h"
 #include "executor/spi.h"
 #include "ipc/node_status.h"
+#include "ipc/range_counts.h"
+#include "ipc/request.h"
 #include "miscadmin.h"
 #include "resource/hash.h"
 #include "resource/kubernetes_object.h"
 #include "storage/event_history.h"
 #include "storage/bufmgr.h"
+#include "storage/key_history.h"
 #include "storage/lease_store.h"
 #include "storage/table_writer.h"
 #include "storage/tid_cache.h"
@@ -33,6 +36,15 @@
 #include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
+
+/* A historical scan consults the history for this many current keys at a time. */
+#define WINDOW_KEYS		512
+
+/* Smaller counts are not worth remembering. */
+#define REMEMBERED_KEYS	100
+
+/* The apply worker reports progress to the waiting session after this many keys. */
+#define PROGRESS_KEYS	64
 
 struct KeyStore
 {
@@ -49,8 +61,9 @@ struct KeyStore
 	int64		entry;			/* the index of what is being applied */
 	int32		ordinal;		/* changes of it so far */
 	const Command *command;
-	Size		answer_bytes;	/* of the entry */
-	Size		change_bytes;
+	TupleTableSlot *visited;	/* the row that a scan is at */
+	int64		answer_budget;	/* left for the entry; negative: exceeded */
+	int64		change_budget;
 };
 
 KeyStore *
@@ -129,73 +142,191 @@ read_row(const Datum *values, bool with_value, KeyValue *kv)
 	kv->lease = DatumGetInt64(values[KEYS_LEASE]);
 }
 
-static void
-scan_index(KeyStore *store, Relation index, ScanKey scan_keys, int n_scan_keys,
-		   bool with_values, KeyVisitor visit, void *arg)
+bool
+key_range_limit(const KeyRange *range, Datum *end)
 {
-	TupleTableSlot *slot = table_slot_create(store->keys, NULL);
-	IndexScanDesc scan = index_beginscan(store->keys, index, store->snapshot, NULL,
-										 n_scan_keys, 0);
-	MemoryContext row_context = AllocSetContextCreate(CurrentMemoryContext, "store key",
-													  ALLOCSET_DEFAULT_SIZES);
-	bool		more = true;
-
-	index_rescan(scan, scan_keys, n_scan_keys, NULL, 0);
-	while (more && index_getnext_slot(scan, ForwardScanDirection, slot))
+	if (range->end.length != 0)
 	{
-		MemoryContext caller = MemoryContextSwitchTo(row_context);
-		KeyValue	kv;
-
-		CHECK_FOR_INTERRUPTS();
-		slot_getallattrs(slot);
-		read_row(slot->tts_values, with_values, &kv);
-		more = visit(arg, &kv);
-		MemoryContextSwitchTo(caller);
-		MemoryContextReset(row_context);
+		*end = bytes_to_datum(range->end);
+		return !key_range_is_open(range);
 	}
-	MemoryContextDelete(row_context);
-	index_endscan(scan);
+	*end = bytes_to_datum(key_successor(range->key, CurrentMemoryContext));
+	return true;
+}
+
+/* A scan in progress. */
+typedef struct KeyScan
+{
+	KeyStore   *store;
+	bool		with_values;
+	KeyVisitor	visit;
+	void	   *arg;
+	bool		is_stopped;		/* by the visitor */
+	uint64		n_visited;
+	MemoryContext row_context;
+
+	/* for a past revision */
+	int64		revision;
+	KeyHistory *history;		/* NULL: the current state is read */
+	bool		has_former;
+	Datum		former[KEYS_STORED];	/* the next key from the history */
+} KeyScan;
+
+static void
+visit_row(KeyScan *scan, const Datum *values)
+{
+	MemoryContext caller = MemoryContextSwitchTo(scan->row_context);
+	KeyValue	kv;
+
+	read_row(values, scan->with_values, &kv);
+	scan->is_stopped = !scan->visit(scan->arg, &kv);
+	MemoryContextSwitchTo(caller);
+	MemoryContextReset(scan->row_context);
+	if (scan->store->command != NULL && ++scan->n_visited % PROGRESS_KEYS == 0)
+		request_note_progress(&scan->store->command->request);
+}
+
+/* Visit the keys from the history that precede a row, or all of them if it is NULL. */
+static void
+visit_former(KeyScan *scan, const Datum *row)
+{
+	while (scan->has_former && !scan->is_stopped &&
+		   (row == NULL ||
+			DatumGetBool(DirectFunctionCall2(bytealt, scan->former[KEYS_KEY], row[KEYS_KEY]))))
+	{
+		visit_row(scan, scan->former);
+		scan->has_former = key_history_next(scan->history, scan->former);
+	}
+}
+
+/* Begin an index scan that sees what the batch has written so far. */
+static IndexScanDesc
+begin_scan(KeyStore *store, Relation index, ScanKey conditions, int n_conditions, bool want_keys)
+{
+	IndexScanDesc scan;
+
+	if (store->writer != NULL)
+		table_writer_flush(store->writer);
+	scan = index_beginscan(store->keys, index, store->snapshot, NULL, n_conditions, 0);
+	scan->xs_want_itup = want_keys;
+	index_rescan(scan, conditions, n_conditions, NULL, 0);
+	return scan;
+}
+
+static IndexScanDesc
+begin_range_scan(KeyStore *store, const KeyRange *range, bool want_keys)
+{
+	ScanKeyData conditions[2];
+	int			n_conditions = key_range_conditions(range, conditions);
+
+	return begin_scan(store, store->index, conditions, n_conditions, want_keys);
+}
+
+/* Visit the rows of an index scan, merged with the history if there is one, and end it. */
+static void
+run_scan(KeyScan *scan, IndexScanDesc rows)
+{
+	TupleTableSlot *slot = table_slot_create(scan->store->keys, NULL);
+
+	scan->row_context = AllocSetContextCreate(CurrentMemoryContext, "store key",
+											  ALLOCSET_DEFAULT_SIZES);
+	while (!scan->is_stopped && index_getnext_slot(rows, ForwardScanDirection, slot))
+	{
+		CHECK_FOR_INTERRUPTS();
+		slot_getsomeattrs(slot, KEYS_STORED);
+		visit_former(scan, slot->tts_values);
+		scan->store->visited = slot;
+		if (!scan->is_stopped &&
+			(scan->history == NULL ||
+			 DatumGetInt64(slot->tts_values[KEYS_MOD_REVISION]) <= scan->revision))
+			visit_row(scan, slot->tts_values);
+	}
+	visit_former(scan, NULL);
+	scan->store->visited = NULL;
+	MemoryContextDelete(scan->row_context);
+	index_endscan(rows);
 	ExecDropSingleTupleTableSlot(slot);
 }
 
-/* Make the conditions of a range; returns how many there are. */
-static int
-range_keys(const KeyRange *range, ScanKeyData *scan_keys)
+static bool
+is_past(const KeyStore *store, int64 revision)
 {
+	return revision > 0 && revision < store->revision;
+}
+
+static KeyHistory *
+open_history(KeyStore *store, const KeyRange *range, int64 revision)
+{
+	if (store->writer != NULL)
+		history_flush(HISTORY_OF_KEYS);
+	return key_history_open(store->snapshot, range, revision);
+}
+
+/* Shorten a range to its first WINDOW_KEYS index entries; false if it has fewer. */
+static bool
+cut_window(KeyStore *store, KeyRange *range)
+{
+	IndexScanDesc scan;
 	int			n = 0;
+	bool		isnull;
 
 	if (range->end.length == 0)
-		ScanKeyInit(&scan_keys[n++], 1, BTEqualStrategyNumber, F_BYTEAEQ,
-					bytes_to_datum(range->key));
-	else
+		return false;
+	scan = begin_range_scan(store, range, true);
+	while (n < WINDOW_KEYS && index_getnext_tid(scan, ForwardScanDirection) != NULL)
+		n++;
+	if (n == WINDOW_KEYS)
+		range->end = key_successor(bytes_from_datum(index_getattr(scan->xs_itup, 1,
+																  scan->xs_itupdesc, &isnull)),
+								   CurrentMemoryContext);
+	index_endscan(scan);
+	return n == WINDOW_KEYS;
+}
+
+/*
+ * Scan at a past revision.  In search of the next change, the history's index would be read to
+ * the end of the range; windows keep that in proportion to the keys visited.
+ */
+static void
+scan_past(KeyScan *scan, const KeyRange *range)
+{
+	KeyRange	window = *range;
+	bool		more = key_store_takes_answer(scan->store, KEY_PAST_BYTES);
+
+	while (more && !scan->is_stopped)
 	{
-		ScanKeyInit(&scan_keys[n++], 1, BTGreaterEqualStrategyNumber, F_BYTEAGE,
-					bytes_to_datum(range->key));
-		if (!key_range_is_open(range))
-			ScanKeyInit(&scan_keys[n++], 1, BTLessStrategyNumber, F_BYTEALT,
-						bytes_to_datum(range->end));
+		more = cut_window(scan->store, &window);
+		scan->history = open_history(scan->store, &window, scan->revision);
+		scan->has_former = key_history_next(scan->history, scan->former);
+		run_scan(scan, begin_range_scan(scan->store, &window, false));
+		key_history_close(scan->history);
+		window = (KeyRange) {window.end, range->end};
 	}
-	return n;
+}
+
+void
+key_store_scan(KeyStore *store, const KeyRange *range, int64 revision, bool with_values,
+			   KeyVisitor visit, void *arg)
+{
+	KeyScan		scan = {store, with_values, visit, arg, .revision = revision};
+
+	if (is_past(store, revision))
+		scan_past(&scan, range);
+	else
+		run_scan(&scan, begin_range_scan(store, range, false));
 }
 
 /* Count keys, without a look at rows whose page is known to be visible. */
-int64
-key_store_count(KeyStore *store, const KeyRange *range, int64 max)
+static int64
+count_keys(KeyStore *store, const KeyRange *range, int64 revision)
 {
-	ScanKeyData scan_keys[2];
-	int			n_scan_keys = range_keys(range, scan_keys);
 	TupleTableSlot *slot = table_slot_create(store->keys, NULL);
-	IndexScanDesc scan;
+	IndexScanDesc scan = begin_range_scan(store, range, true);	/* keeps VACUUM off the page */
 	Buffer		visibility = InvalidBuffer;
 	ItemPointer tid;
 	int64		count = 0;
 
-	if (store->writer != NULL)
-		table_writer_flush(store->writer);
-	scan = index_beginscan(store->keys, store->index, store->snapshot, NULL, n_scan_keys, 0);
-	index_rescan(scan, scan_keys, n_scan_keys, NULL, 0);
-	while ((max == 0 || count < max) &&
-		   (tid = index_getnext_tid(scan, ForwardScanDirection)) != NULL)
+	while ((tid = index_getnext_tid(scan, ForwardScanDirection)) != NULL)
 	{
 		CHECK_FOR_INTERRUPTS();
 		count += VM_ALL_VISIBLE(store->keys, ItemPointerGetBlockNumber(tid), &visibility) ||
@@ -205,101 +336,43 @@ key_store_count(KeyStore *store, const KeyRange *range, int64 max)
 		ReleaseBuffer(visibility);
 	index_endscan(scan);
 	ExecDropSingleTupleTableSlot(slot);
+	if (is_past(store, revision))
+	{
+		KeyHistory *history = open_history(store, range, revision);
+
+		count -= key_history_growth(history);
+		key_history_close(history);
+	}
 	return count;
 }
 
-/*
- * As of a revision: what the first change after it found, and what has not changed
- * since.
- */
-static const char past_query[] =
-	"SELECT * FROM (SELECT DISTINCT ON (key) key, previous_value, previous_create_revision,"
-	" previous_mod_revision, previous_version, previous_lease FROM store.key_events"
-	" WHERE revision OPERATOR(pg_catalog.>) $3 AND key OPERATOR(pg_catalog.>=) $1"
-	" AND ($2 IS NULL OR key OPERATOR(pg_catalog.<) $2) ORDER BY key, revision, ordinal)"
-	" AS changed"
-	" WHERE previous_mod_revision IS NOT NULL"
-	" UNION ALL SELECT key, value, create_revision, mod_revision, version, lease"
-	" FROM store.keys WHERE mod_revision OPERATOR(pg_catalog.<=) $3"
-	" AND key OPERATOR(pg_catalog.>=) $1 AND ($2 IS NULL OR key OPERATOR(pg_catalog.<) $2)"
-	" ORDER BY 1";
-
-bool
-key_range_limit(const KeyRange *range, Datum *end)
+int64
+key_store_count(KeyStore *store, const KeyRange *range, int64 revision)
 {
-	char	   *next;
+	KeyRange	skipped = {.end = range->key};
+	int64		count;
 
-	if (range->end.length != 0)
-	{
-		*end = bytes_to_datum(range->end);
-		return !key_range_is_open(range);
-	}
-	next = palloc0(range->key.length + 1);
-	memcpy(next, range->key.data, range->key.length);
-	*end = bytes_to_datum((Bytes) {next, range->key.length + 1});
-	return true;
-}
-
-static void
-scan_past(KeyStore *store, const KeyRange *range, int64 revision, bool with_values,
-		  KeyVisitor visit, void *arg)
-{
-	static SPIPlanPtr plan = NULL;
-	Oid			types[] = {BYTEAOID, BYTEAOID, INT8OID};
-	Datum		args[] = {bytes_to_datum(range->key), (Datum) 0, Int64GetDatum(revision)};
-	char		nulls[] = "   ";
-	Snapshot	snapshot = store->snapshot;
-	bool		more = true;
-
-	if (!key_store_takes_answer(store, KEY_PAST_BYTES))
-		return;
-	if (!key_range_limit(range, &args[1]))
-		nulls[1] = 'n';
+	/* The apply worker's state is not committed, so it shares no counts. */
 	if (store->writer != NULL)
 	{
-		table_writer_flush(store->writer);
-		history_flush(HISTORY_OF_KEYS);
-		CommandCounterIncrement();
-		snapshot = GetLatestSnapshot();
+		if (!key_store_takes_answer(store, is_past(store, revision) ? KEY_PAST_BYTES : 0))
+			return 0;
+		count = count_keys(store, range, revision);
+		(void) key_store_takes_answer(store, count * KEY_COUNT_BYTES);
+		return count;
 	}
-	SPI_connect();
-	if (plan == NULL)
-	{
-		plan = SPI_prepare(past_query, lengthof(types), types);
-		if (plan == NULL || SPI_keepplan(plan) != 0)
-			elog(ERROR, "could not prepare a query on the store");
-	}
-	if (SPI_execute_snapshot(plan, args, nulls, snapshot, InvalidSnapshot, true, false,
-							 0) != SPI_OK_SELECT)
-		elog(ERROR, "could not read the store");
-	for (uint64 i = 0; i < SPI_processed && more; i++)
-	{
-		Datum		values[KEYS_STORED];
-		bool		isnull[KEYS_STORED];
-		KeyValue	kv;
-
-		heap_deform_tuple(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, values, isnull);
-		read_row(values, with_values, &kv);
-		more = visit(arg, &kv);
-	}
-	SPI_finish();
-}
-
-void
-key_store_scan(KeyStore *store, const KeyRange *range, int64 revision, bool with_values,
-			   KeyVisitor visit, void *arg)
-{
-	if (revision == 0 || revision >= store->revision)
-	{
-		ScanKeyData scan_keys[2];
-		int			n_scan_keys = range_keys(range, scan_keys);
-
-		if (store->writer != NULL)
-			table_writer_flush(store->writer);
-		scan_index(store, store->index, scan_keys, n_scan_keys, with_values, visit, arg);
-	}
+	if (!is_past(store, revision))
+		revision = store->revision;
+	count = range_counts_find(revision, range, &skipped.key);
+	if (count >= 0 && bytes_compare(skipped.key, range->key) == 0)
+		return count;
+	if (count >= 0 && key_range_contains(range, range->key))
+		count -= count_keys(store, &skipped, revision);
 	else
-		scan_past(store, range, revision, with_values, visit, arg);
+		count = count_keys(store, range, revision);
+	if (count >= REMEMBERED_KEYS)
+		range_counts_add(revision, range, count);
+	return count;
 }
 
 int64
@@ -426,12 +499,11 @@ key_store_scan_lease(KeyStore *store, int64 id, KeyVisitor visit, void *arg)
 {
 	Oid			oid = get_relname_relid("keys_lease", RelationGetNamespace(store->keys));
 	Relation	index = index_open(oid, AccessShareLock);
+	KeyScan		scan = {store, false, visit, arg};
 	ScanKeyData scan_key;
 
-	if (store->writer != NULL)
-		table_writer_flush(store->writer);
 	ScanKeyInit(&scan_key, 1, BTEqualStrategyNumber, F_INT8EQ, Int64GetDatum(id));
-	scan_index(store, index, &scan_key, 1, false, visit, arg);
+	run_scan(&scan, begin_scan(store, index, &scan_key, 1, false));
 	index_close(index, AccessShareLock);
 }
 
@@ -495,8 +567,14 @@ key_store_begin_entry(KeyStore *store, int64 index, const Command *command)
 	store->entry = index;
 	store->ordinal = 0;
 	store->command = command;
-	store->answer_bytes = 0;
-	store->change_bytes = 0;
+	store->answer_budget = command->version >= 2 ? KEY_ANSWER_BYTES : KEY_ANSWER_BYTES_V1;
+	store->change_budget = command->version >= 2 ? KEY_CHANGES_BYTES : KEY_CHANGES_BYTES_V1;
+}
+
+void
+key_store_lift_limits(KeyStore *store)
+{
+	store->answer_budget = store->change_budget = PG_INT64_MAX;
 }
 
 const Command *
@@ -510,21 +588,21 @@ key_store_takes_answer(KeyStore *store, Size length)
 {
 	if (store->writer == NULL)
 		return true;
-	store->answer_bytes += length;
+	store->answer_budget -= length;
 	return !key_store_answer_is_cut(store);
 }
 
 bool
 key_store_answer_is_cut(const KeyStore *store)
 {
-	return store->answer_bytes > KEY_ANSWER_BYTES;
+	return store->answer_budget < 0;
 }
 
 bool
 key_store_takes_change(KeyStore *store, const KeyValue *kv)
 {
-	store->change_bytes += KEY_CHANGE_BYTES + KEY_NAME_PRICE * kv->key.length + kv->value_size;
-	return store->change_bytes <= KEY_CHANGES_BYTES;
+	store->change_budget -= KEY_CHANGE_BYTES + KEY_NAME_PRICE * kv->key.length + kv->value_size;
+	return store->change_budget >= 0;
 }
 
 bool
@@ -585,7 +663,7 @@ find_row(KeyStore *store, Bytes key, KeyValue *before)
 }
 
 bool
-key_store_takes_put(KeyStore *store, Bytes key)
+key_store_takes_put(KeyStore *store, Bytes key, Size *previous_size)
 {
 	TupleTableSlot *slot = locate_row(store, key);
 	KeyValue	before = {.key = key};
@@ -593,6 +671,7 @@ key_store_takes_put(KeyStore *store, Bytes key)
 
 	if (slot != NULL)
 		before.value_size = toast_raw_datum_size(slot_getattr(slot, KEYS_VALUE + 1, &isnull));
+	*previous_size = before.value_size;
 	return key_store_takes_change(store, &before);
 }
 
@@ -701,18 +780,14 @@ key_store_put(KeyStore *store, Bytes key, const Bytes *value, const int64 *lease
 	return existed;
 }
 
-bool
-key_store_delete(KeyStore *store, Bytes key, KeyValue *before)
+void
+key_store_delete_visited(KeyStore *store)
 {
-	TupleTableSlot *slot = find_row(store, key, before);
-	bool		existed = (slot != NULL);
+	TupleTableSlot *slot = store->visited;
 
-	if (existed)
-	{
-		add_event(store, slot->tts_values, slot->tts_isnull, slot,
-				  digest_of(store, slot->tts_values, slot->tts_isnull), 0);
-		table_writer_settle(slot);
-		table_writer_delete(store->writer, &slot->tts_tid);
-	}
-	return existed;
+	slot_getallattrs(slot);
+	add_event(store, slot->tts_values, slot->tts_isnull, slot,
+			  digest_of(store, slot->tts_values, slot->tts_isnull), 0);
+	table_writer_settle(slot);
+	table_writer_delete(store->writer, &slot->tts_tid);
 }

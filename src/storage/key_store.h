@@ -41,8 +41,8 @@ extern int64 key_store_revision(const KeyStore *store);
 extern int64 key_store_floor(const KeyStore *store);
 extern void key_store_set_floor(KeyStore *store, int64 floor);
 
-/* Count the keys in a range, now, up to a maximum unless that is 0. */
-extern int64 key_store_count(KeyStore *store, const KeyRange *range, int64 max);
+/* Count the keys in a range as of a revision, or 0 for now. */
+extern int64 key_store_count(KeyStore *store, const KeyRange *range, int64 revision);
 
 /*
  * Call visit() for each key of a range in order, until it returns false; as of a
@@ -71,14 +71,16 @@ extern void key_store_scan_lease(KeyStore *store, int64 id, KeyVisitor visit, vo
 /*
  * Change keys as of an index of the log and the time of its proposer.  The first one at an
  * index makes that the store's revision.  A NULL value or lease leaves what is there.
- * key_store_put() and _delete() return whether the key existed; what it was, copied, goes to
+ * key_store_put() returns whether the key existed; what it was, copied, goes to
  * *before unless that is NULL.
  */
 extern void key_store_begin_entry(KeyStore *store, int64 index, const Command *command);
 extern bool key_store_has_changed(const KeyStore *store);
 extern bool key_store_put(KeyStore *store, Bytes key, const Bytes *value, const int64 *lease,
 						  KeyValue *before);
-extern bool key_store_delete(KeyStore *store, Bytes key, KeyValue *before);
+
+/* Delete the key that a scan of the current state is visiting. */
+extern void key_store_delete_visited(KeyStore *store);
 
 /* Return the command that is being applied; NULL in a session. */
 extern const Command *key_store_command(const KeyStore *store);
@@ -88,14 +90,16 @@ extern const Command *key_store_command(const KeyStore *store);
  * what the answer grows by, of which there are up to three copies at a time;
  * key_store_answer_is_cut() says whether something was left out.  Sessions have no limit.
  */
-#define KEY_ANSWER_BYTES	(16 * 1024 * 1024)
+#define KEY_ANSWER_BYTES	(32 * 1024 * 1024)
+#define KEY_ANSWER_BYTES_V1	(16 * 1024 * 1024)	/* in command version 1 */
 
 /*
  * To read takes time, in which no other write is applied.  So a key that is looked at counts
  * like so many bytes, and one look into the past like a part of the whole.
  */
 #define KEY_VISIT_BYTES		512
-#define KEY_PAST_BYTES		(KEY_ANSWER_BYTES / 16)
+#define KEY_PAST_BYTES		(1024 * 1024)
+#define KEY_COUNT_BYTES		8	/* for a key that is only counted */
 extern bool key_store_takes_answer(KeyStore *store, Size length);
 extern bool key_store_answer_is_cut(const KeyStore *store);
 
@@ -104,11 +108,15 @@ extern bool key_store_answer_is_cut(const KeyStore *store);
  * into the history.  The change of a key counts like so many bytes, and its name, which is kept
  * meanwhile, several times.
  */
-#define KEY_CHANGES_BYTES	(32 * 1024 * 1024)
+#define KEY_CHANGES_BYTES	(INT64CONST(4) * 1024 * 1024 * 1024)
+#define KEY_CHANGES_BYTES_V1 (32 * 1024 * 1024)
 #define KEY_CHANGE_BYTES	1024
 #define KEY_NAME_PRICE		4
 extern bool key_store_takes_change(KeyStore *store, const KeyValue *kv);
-extern bool key_store_takes_put(KeyStore *store, Bytes key);
+extern bool key_store_takes_put(KeyStore *store, Bytes key, Size *previous_size);
+
+/* Remove both limits for the rest of an entry that was found to be within them. */
+extern void key_store_lift_limits(KeyStore *store);
 
 /* Columns of store.keys, counted from 0. */
 enum

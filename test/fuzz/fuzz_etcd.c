@@ -23,7 +23,7 @@ check_bytes(Bytes request, Bytes part)
 static void
 check_txn(Bytes request, const KeyTxn *txn)
 {
-	REQUIRE(txn->n_compares + txn->n_success + txn->n_failure <= ETCD_MAX_ALL_OPS);
+	REQUIRE(txn->n_compares + txn->n_success + txn->n_failure <= 3 * ETCD_DEFAULT_TXN_OPS);
 	for (int i = 0; i < txn->n_compares; i++)
 		check_bytes(request, txn->compares[i].range.key);
 	for (int i = 0; i < txn->n_success; i++)
@@ -54,7 +54,7 @@ fuzz_one(const char *data, Size length)
 		check_bytes(request, delete.range.end);
 	if (etcd_decode_watch(request, &watched) == NULL)
 		check_bytes(request, watched.key);
-	if (etcd_decode_txn(request, &txn) == NULL)
+	if (etcd_decode_txn(request, ETCD_DEFAULT_TXN_OPS, &txn) == NULL)
 	{
 		check_txn(request, &txn);
 		REQUIRE(!txn_is_serializable(&txn) || txn_is_read_only(&txn) || txn.n_compares >= 0);

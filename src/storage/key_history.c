@@ -1,0 +1,184 @@
+/*-------------------------------------------------------------------------
+ *
+ * key_history.c
+ *	  The changes to a range of keys after a revision, in key order.
+ *
+ * Copyright (c) 2026, store contributors
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "storage/key_history.h"
+
+#include "access/table.h"
+#include "access/tableam.h"
+#include "common/compat.h"
+#include "ipc/node_status.h"
+#include "miscadmin.h"
+#include "storage/event_history.h"
+#include "storage/key_store.h"
+#include "storage/segment_ring.h"
+#include "storage/state_machine.h"
+#include "storage/table_writer.h"
+#include "utils/fmgroids.h"
+#include "utils/lsyscache.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+
+#define PREVIOUS_MOD_REVISION	(KEY_EVENTS_PREVIOUS + KEYS_MOD_REVISION - KEYS_VALUE)
+
+typedef struct SegmentCursor
+{
+	TableReader reader;			/* for its open table and its slot */
+	Relation	index;			/* on (key, revision) */
+	IndexScanDesc scan;
+	bool		is_consumed;	/* the slot's row was returned, or none was read yet */
+	bool		at_end;
+	Bytes		key;			/* of the slot's row */
+} SegmentCursor;
+
+struct KeyHistory
+{
+	int64		revision;
+	int			n_cursors;
+	SegmentCursor cursors[HISTORY_SEGMENTS];
+};
+
+int
+key_range_conditions(const KeyRange *range, ScanKeyData *conditions)
+{
+	Datum		key = bytes_to_datum(range->key);
+
+	if (range->end.length == 0)
+	{
+		ScanKeyInit(&conditions[0], 1, BTEqualStrategyNumber, F_BYTEAEQ, key);
+		return 1;
+	}
+	ScanKeyInit(&conditions[0], 1, BTGreaterEqualStrategyNumber, F_BYTEAGE, key);
+	if (key_range_is_open(range))
+		return 1;
+	ScanKeyInit(&conditions[1], 1, BTLessStrategyNumber, F_BYTEALT, bytes_to_datum(range->end));
+	return 2;
+}
+
+KeyHistory *
+key_history_open(Snapshot snapshot, const KeyRange *range, int64 revision)
+{
+	KeyHistory *history = palloc0(sizeof(KeyHistory));
+	ScanKeyData conditions[3];
+	int			n = key_range_conditions(range, conditions);
+	uint64		gone;
+
+	ScanKeyInit(&conditions[n++], 2, BTGreaterStrategyNumber, F_INT8GT, Int64GetDatum(revision));
+	history->revision = revision;
+	for (int i = 0; i < HISTORY_SEGMENTS; i++)
+	{
+		SegmentCursor *cursor = &history->cursors[history->n_cursors];
+		Relation	table;
+
+		/* Most segments end before the revision. */
+		table_reader_open_at(&cursor->reader, segment_oid("key_events", i), snapshot, revision + 1);
+		if (!table_reader_next(&cursor->reader, ForwardScanDirection))
+		{
+			table_reader_close(&cursor->reader);
+			continue;
+		}
+		table = cursor->reader.table;
+		cursor->index = index_open(get_relname_relid(psprintf("key_events_%d_key", i),
+													 RelationGetNamespace(table)),
+								   AccessShareLock);
+		cursor->scan = index_beginscan(table, cursor->index, snapshot, NULL, n, 0);
+		index_rescan(cursor->scan, conditions, n, NULL, 0);
+		cursor->is_consumed = true;
+		history->n_cursors++;
+	}
+
+	/* TRUNCATE ignores snapshots; see event_history.c. */
+	gone = pg_atomic_read_u64(&progress->history_gone);
+	if (IsMVCCSnapshot(snapshot) && gone > (uint64) revision &&
+		gone > state_machine_position(snapshot).floor)
+		ereport(ERROR,
+				(errcode(ERRCODE_STORE_UNAVAILABLE),
+				 errmsg("history was compacted while it was being read"),
+				 errhint("Retry the request.")));
+	return history;
+}
+
+void
+key_history_close(KeyHistory *history)
+{
+	for (int i = 0; i < history->n_cursors; i++)
+	{
+		index_endscan(history->cursors[i].scan);
+		index_close(history->cursors[i].index, AccessShareLock);
+		table_reader_close(&history->cursors[i].reader);
+	}
+	pfree(history);
+}
+
+static TupleTableSlot *
+next_change(SegmentCursor *cursor)
+{
+	CHECK_FOR_INTERRUPTS();
+	if (!index_getnext_slot(cursor->scan, ForwardScanDirection, cursor->reader.slot))
+		return NULL;
+	slot_getsomeattrs(cursor->reader.slot, KEY_EVENTS_OBJECT);
+	return cursor->reader.slot;
+}
+
+/* Advance to the next change that replaced a state of the revision. */
+static void
+advance(SegmentCursor *cursor, int64 revision)
+{
+	TupleTableSlot *slot;
+
+	cursor->is_consumed = false;
+	while ((slot = next_change(cursor)) != NULL)
+	{
+		if (!slot->tts_isnull[PREVIOUS_MOD_REVISION] &&
+			DatumGetInt64(slot->tts_values[PREVIOUS_MOD_REVISION]) <= revision)
+		{
+			cursor->key = bytes_from_datum(slot->tts_values[KEY_EVENTS_KEY]);
+			return;
+		}
+	}
+	cursor->at_end = true;
+}
+
+bool
+key_history_next(KeyHistory *history, Datum *values)
+{
+	SegmentCursor *first = NULL;
+
+	for (int i = 0; i < history->n_cursors; i++)
+	{
+		SegmentCursor *cursor = &history->cursors[i];
+
+		if (cursor->is_consumed)
+			advance(cursor, history->revision);
+		if (!cursor->at_end && (first == NULL || bytes_compare(cursor->key, first->key) < 0))
+			first = cursor;
+	}
+	if (first == NULL)
+		return false;
+	first->is_consumed = true;
+	values[KEYS_KEY] = first->reader.slot->tts_values[KEY_EVENTS_KEY];
+	memcpy(&values[KEYS_VALUE], &first->reader.slot->tts_values[KEY_EVENTS_PREVIOUS],
+		   (KEYS_STORED - KEYS_VALUE) * sizeof(Datum));
+	return true;
+}
+
+int64
+key_history_growth(KeyHistory *history)
+{
+	int64		growth = 0;
+
+	for (int i = 0; i < history->n_cursors; i++)
+	{
+		TupleTableSlot *slot;
+
+		while ((slot = next_change(&history->cursors[i])) != NULL)
+			growth += slot->tts_isnull[PREVIOUS_MOD_REVISION] -
+				DatumGetBool(slot->tts_values[KEY_EVENTS_DELETED]);
+	}
+	return growth;
+}
