@@ -36,10 +36,11 @@ chomp(my %folder = map { $_ => scalar `$config --$_` } qw(bindir pkglibdir share
 chomp(%folder);
 system_or_bail('make', '-s', '-C', $top, 'install', "DESTDIR=$root", "PG_CONFIG=$config",
 	'with_llvm=no');
+my $tools = "$folder{sharedir}/store";
 my @files;
 find(sub { push @files, substr($File::Find::name, length $root) if -f }, $root);
 is_deeply(
-	[ sort @files ],
+	[ sort grep { !m{^\Q$tools\E/|/bin/storectl$} } @files ],
 	[
 		sort "$folder{bindir}/store-etcd", "$folder{pkglibdir}/store.so",
 		"$folder{sharedir}/extension/store.control",
@@ -47,5 +48,17 @@ is_deeply(
 		  glob("$top/sql/*.sql")
 	],
 	'DESTDIR has the program, the library, the control file and the scripts');
+
+command_like([ "$root$folder{bindir}/storectl", '--version' ],
+	qr/^storectl \Q$release\E$/, 'storectl runs from DESTDIR');
+command_ok([ "$root$tools/kubernetes/$_", '--help' ], "$_ runs from DESTDIR")
+  for qw(manifests etcd-copy);
+ok(-s "$root$tools/monitoring/$_", "$_ is installed") for qw(alerts.yaml dashboard.json);
+
+system_or_bail('make', '-s', '-C', $top, 'uninstall', "DESTDIR=$root", "PG_CONFIG=$config",
+	'with_llvm=no');
+my @remaining;
+find(sub { push @remaining, $File::Find::name if !-d }, $root);
+is_deeply(\@remaining, [], 'uninstall removes every file');
 
 done_testing();

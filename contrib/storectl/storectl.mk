@@ -1,0 +1,28 @@
+# Installs storectl, the Kubernetes tools that share its code, and the monitoring files.
+# TOOLS_DIR gets the layout of contrib/, and each of TOOLS_BINDIRS a link to storectl.
+# Debian keeps the server's bindir off the PATH, so /usr/local/bin gets a link there too.
+
+TOOLS_DIR ?= $(datadir)/store
+TOOLS_BINDIRS ?= $(bindir) $(if $(filter /usr/lib/postgresql/%,$(bindir)),/usr/local/bin)
+TOOLS_PROGRAMS = storectl/bin/storectl kubernetes/manifests kubernetes/etcd-copy
+TOOLS_DATA_DIRS = monitoring storectl/storectl storectl/storectl/commands storectl/storectl/manifest
+
+# "make install with_tools=no" installs the extension alone.
+ifneq ($(with_tools),no)
+install: install-tools
+uninstall: uninstall-tools
+endif
+
+.PHONY: install-tools uninstall-tools
+install-tools:
+	for dir in $(TOOLS_DATA_DIRS); do \
+		install -D -m 644 -t '$(DESTDIR)$(TOOLS_DIR)'/$$dir $(srcdir)/contrib/$$dir/*.* || \
+		exit; done
+	for file in $(TOOLS_PROGRAMS); do \
+		install -D $(srcdir)/contrib/$$file '$(DESTDIR)$(TOOLS_DIR)'/$$file || exit; done
+	for dir in $(TOOLS_BINDIRS); do $(MKDIR_P) '$(DESTDIR)'$$dir && \
+		ln -sfr '$(DESTDIR)$(TOOLS_DIR)/storectl/bin/storectl' '$(DESTDIR)'$$dir/ || exit; done
+
+uninstall-tools:
+	rm -rf $(foreach dir,storectl kubernetes monitoring,'$(DESTDIR)$(TOOLS_DIR)/$(dir)')
+	rm -f $(foreach dir,$(TOOLS_BINDIRS),'$(DESTDIR)$(dir)/storectl')

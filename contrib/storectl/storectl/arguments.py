@@ -1,0 +1,37 @@
+"""Options that commands share."""
+
+from argparse import SUPPRESS, ArgumentParser, Namespace
+from collections.abc import Callable
+from pathlib import Path
+
+from storectl.errors import Exit
+
+
+def add_common(parser: ArgumentParser, *, connects: bool = True) -> None:
+    """Add the options that are accepted both before and after the name of a command."""
+    group = parser.add_argument_group("common options", argument_default=SUPPRESS)
+    group.add_argument("--json", action="store_true", help="print the result as JSON")
+    if connects:
+        group.add_argument(
+            "--dsn", help="libpq connection string (default: PGHOST and related variables)"
+        )
+        group.add_argument(
+            "--certs",
+            type=Path,
+            metavar="DIR",
+            help='connect with a directory made by "storectl certs" (default: $STORECTL_CERTS)',
+        )
+
+
+def define(
+    parser: ArgumentParser,
+    run: Callable[[Namespace], Exit],
+    *,
+    connects: bool = True,
+    confirms: bool = False,
+) -> None:
+    """Make a parser a runnable command."""
+    parser.set_defaults(run=run)
+    add_common(parser, connects=connects)
+    if confirms:
+        parser.add_argument("-y", "--yes", action="store_true", help="do not ask for confirmation")

@@ -1,0 +1,126 @@
+"""A bundle is the directory that "storectl certs" writes for one member or client.
+
+cluster.json             the members' addresses, and whose bundle this is
+ca.crt                   the cluster's CA
+client.crt, client.key   the certificate of a PostgreSQL role; the peer role for a member
+server.crt, server.key   members only
+"""
+
+import ipaddress
+import json
+import re
+from dataclasses import asdict, dataclass
+from pathlib import Path
+
+from storectl.errors import CommandError, Exit
+from storectl.files import write_file
+
+PEER_ROLE = "store_peer"
+ADMIN_ROLE = "store_admin"
+# pg_hba.conf authenticates the members of this role by certificate.
+CERTIFICATE_GROUP = "store_certificate_users"
+
+DESCRIPTION = "cluster.json"
+MEMBER_FILES = ("ca.crt", "client.key", "client.crt", "server.key", "server.crt", DESCRIPTION)
+MEMBER_SYNTAX = "[NAME=]HOST[:PORT[:ETCD_PORT]]"
+NAME = re.compile(r"\w[\w.-]{0,62}", re.ASCII)
+HOST_NAME = re.compile(r"\w[\w-]{0,62}(\.\w[\w-]{0,62})*", re.ASCII)
+MEMBER = re.compile(r"(?:([^=]+)=)?(?:\[(.+)\]|([^:]+))(?::([0-9]{1,5}))?(?::([0-9]{1,5}))?")
+
+
+def is_ip_address(host: str) -> bool:
+    try:
+        ipaddress.ip_address(host)
+    except ValueError:
+        return False
+    return "%" not in host
+
+
+def check_host(host: str) -> None:
+    if not (is_ip_address(host) or HOST_NAME.fullmatch(host)):
+        raise CommandError(f'invalid host name or address "{host}"', code=Exit.USAGE)
+
+
+def check_name(name: str) -> None:
+    if not NAME.fullmatch(name):
+        hint = 'A name has at most 63 letters, digits, "_", "-" and ".".'
+        raise CommandError(f'invalid name "{name}"', hint, Exit.USAGE)
+
+
+def host_and_port(host: str, port: int) -> str:
+    return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+
+
+@dataclass(frozen=True)
+class Member:
+    name: str
+    host: str
+    port: int
+    etcd_port: int
+
+    def __post_init__(self) -> None:
+        check_host(self.host)
+        check_name(self.name)
+        if not all(0 < port < 2**16 for port in (self.port, self.etcd_port)):
+            raise CommandError(f'invalid port for member "{self.name}"', code=Exit.USAGE)
+
+    @classmethod
+    def parse(cls, text: str) -> "Member":
+        match = MEMBER.fullmatch(text)
+        if not match:
+            hint = f"Use {MEMBER_SYNTAX}, with an IPv6 address in brackets."
+            raise CommandError(f'invalid member "{text}"', hint, Exit.USAGE)
+        name, bracketed, host, port, etcd_port = match.groups()
+        host = bracketed or host
+        return cls(name or host, host, int(port or 5432), int(etcd_port or 2379))
+
+    @property
+    def etcd_url(self) -> str:
+        return f"https://{host_and_port(self.host, self.etcd_port)}"
+
+
+@dataclass(frozen=True)
+class Bundle:
+    directory: Path
+    name: str
+    role: str
+    database: str
+    members: list[Member]
+
+    @classmethod
+    def load(cls, directory: Path) -> "Bundle":
+        path = directory / DESCRIPTION
+        try:
+            data = json.loads(path.read_bytes())
+            members = [Member(**member) for member in data["members"]]
+            return cls(directory.absolute(), data["name"], data["role"], data["database"], members)
+        except (FileNotFoundError, NotADirectoryError):
+            hint = 'Name the directory of one member or client that "storectl certs" wrote.'
+            raise CommandError(f"{path} does not exist", hint) from None
+        except (ValueError, KeyError, TypeError) as error:
+            raise CommandError(f"{path} is malformed: {error}") from None
+
+    def save(self) -> None:
+        data = asdict(self)
+        del data["directory"]
+        write_file(self.directory / DESCRIPTION, f"{json.dumps(data, indent=4)}\n".encode(), 0o644)
+
+    @property
+    def member(self) -> Member:
+        for member in self.members:
+            if member.name == self.name:
+                return member
+        raise CommandError(f"{self.directory} does not belong to a member", code=Exit.USAGE)
+
+    def credentials(self) -> dict[str, str]:
+        """Return the libpq options that authenticate both sides of a connection."""
+        return {
+            "user": self.role,
+            "sslmode": "verify-full",
+            "sslrootcert": str(self.directory / "ca.crt"),
+            "sslcert": str(self.directory / "client.crt"),
+            "sslkey": str(self.directory / "client.key"),
+        }
+
+    def address(self, member: Member) -> dict[str, str]:
+        return {"host": member.host, "port": str(member.port), "dbname": self.database}

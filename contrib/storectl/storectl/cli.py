@@ -1,0 +1,85 @@
+"""Set up, operate and query a store cluster."""
+
+import importlib
+import io
+import json
+import os
+import pkgutil
+import sys
+from argparse import ArgumentParser, Namespace, RawDescriptionHelpFormatter
+from pathlib import Path
+
+import psycopg2
+
+from storectl import VERSION, arguments, commands
+from storectl.database import describe, is_unavailable
+from storectl.errors import CommandError, Exit
+from storectl.output import progress
+
+EPILOG = """exit status:
+  0  success
+  1  the request failed or was refused
+  2  invalid arguments
+  3  could not connect, or the cluster is unavailable
+  4  the cluster is available but has problems (status)
+  5  a destructive step was not confirmed"""
+
+
+def build_parser(first_argument: str) -> ArgumentParser:
+    parser = ArgumentParser(
+        "storectl", description=__doc__, epilog=EPILOG, formatter_class=RawDescriptionHelpFormatter
+    )
+    parser.add_argument("--version", action="version", version=f"storectl {VERSION}")
+    arguments.add_common(parser)
+    subparsers = parser.add_subparsers(title="commands", metavar="COMMAND", required=True)
+    names = [module.name for module in pkgutil.iter_modules(commands.__path__)]
+    # Imports dominate the run time of most commands, so skip those of the others.
+    for name in [first_argument] if first_argument in names else names:
+        module = importlib.import_module(f"{commands.__name__}.{name}")
+        text = module.__doc__ or name
+        module.configure(
+            subparsers.add_parser(
+                name,
+                help=text.splitlines()[0],
+                description=text,
+                formatter_class=RawDescriptionHelpFormatter,
+            )
+        )
+    return parser
+
+
+def fail(options: Namespace, message: str, hint: str | None, code: Exit) -> Exit:
+    if options.json:
+        progress(json.dumps({"error": message, "hint": hint}))
+    else:
+        progress(f"storectl: error: {message}" + (f"\nstorectl: hint: {hint}" if hint else ""))
+    return code
+
+
+def main() -> int:
+    if isinstance(sys.stdout, io.TextIOWrapper):
+        sys.stdout.reconfigure(encoding="utf-8", errors="backslashreplace", line_buffering=True)
+    certs = os.environ.get("STORECTL_CERTS")
+    options = Namespace(json=False, dsn="", certs=Path(certs) if certs else None)
+    parser = build_parser("".join(sys.argv[1:2]))
+    _, rest = parser.parse_known_args(namespace=options)
+    # As in kubectl, options may stand between the words of a command: "get pod -n shop web".
+    if hasattr(options, "words") and not any(word.startswith("-") for word in rest):
+        options.words += rest
+    elif rest:
+        parser.error(f"unrecognized arguments: {' '.join(rest)}")
+    try:
+        return int(options.run(options))
+    except CommandError as error:
+        return fail(options, str(error), error.hint, error.code)
+    except psycopg2.Error as error:
+        code = Exit.UNAVAILABLE if is_unavailable(error) else Exit.FAILED
+        return fail(options, describe(error), error.diag.message_hint, code)
+    except BrokenPipeError:
+        # Python flushes standard output once more at exit.
+        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
+        return Exit.BROKEN_PIPE
+    except (OSError, UnicodeError) as error:
+        return fail(options, describe(error), None, Exit.FAILED)
+    except KeyboardInterrupt:
+        return Exit.INTERRUPTED

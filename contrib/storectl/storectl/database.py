@@ -1,0 +1,146 @@
+"""Connections to members."""
+
+import os
+from argparse import Namespace
+from collections.abc import Mapping
+from concurrent.futures import ThreadPoolExecutor, wait
+from contextlib import suppress
+from typing import Any
+
+import psycopg2
+from psycopg2.extensions import parse_dsn
+
+from storectl.bundle import Bundle
+from storectl.errors import CommandError, Exit
+from storectl.output import progress
+
+Row = dict[str, Any]
+
+ADDRESS_OPTIONS = ("host", "hostaddr", "port", "dbname")
+
+
+def describe(error: Exception) -> str:
+    """Return the message of an error, with the server's DETAIL if there is one."""
+    if isinstance(error, psycopg2.Error):
+        parts = (error.diag.message_primary, error.diag.message_detail)
+        return ": ".join(filter(None, parts)) or " ".join(str(error).split())
+    if isinstance(error, OSError) and error.filename:
+        return f"{error.filename}: {error.strerror}"
+    return str(error)
+
+
+def is_unavailable(error: Exception) -> bool:
+    """Tell whether the cause is the connection or the cluster, rather than the request."""
+    if not isinstance(error, psycopg2.Error):
+        return False
+    if error.pgcode is None:
+        return isinstance(error, psycopg2.OperationalError | psycopg2.InterfaceError)
+    return bool(error.pgcode.startswith(("08", "57P", "RS5")))
+
+
+class NoticePrinter:
+    """Stands in for the list to which psycopg2 appends the server's notices."""
+
+    def append(self, notice: str) -> None:
+        progress(notice.rstrip())
+
+
+class Session:
+    """A connection in autocommit mode."""
+
+    def __init__(self, parameters: Mapping[str, str]) -> None:
+        self.parameters = dict(parameters)
+        defaults = {
+            "fallback_application_name": "storectl",
+            "connect_timeout": os.environ.get("PGCONNECT_TIMEOUT", "10"),
+            "keepalives_idle": "10",
+            "keepalives_interval": "5",
+        }
+        keywords: dict[str, Any] = {**defaults, **parameters, "client_encoding": "UTF8"}
+        self.connection: Any = psycopg2.connect(**keywords)
+        self.connection.autocommit = True
+        self.connection.notices = NoticePrinter()
+        self.rows("SET search_path = pg_catalog, pg_temp")
+
+    def rows(self, query: object, *arguments: object) -> list[Row]:
+        with self.connection.cursor() as cursor:
+            cursor.execute(query, arguments or None)
+            names = [column.name for column in cursor.description or ()]
+            return [dict(zip(names, row, strict=True)) for row in cursor] if names else []
+
+    def value(self, query: object, *arguments: object) -> Any:
+        """Return the first column of the first row, or None."""
+        rows = self.rows(query, *arguments)
+        return next(iter(rows[0].values())) if rows else None
+
+    def run_long(self, activity: str, query: str, *arguments: object) -> list[Row]:
+        """Like rows(), but show progress, and cancel the statement on Ctrl-C."""
+        progress(activity)
+        with ThreadPoolExecutor(1) as pool:
+            future = pool.submit(self.rows, query, *arguments)
+            try:
+                seconds = 0
+                while not wait([future], timeout=5).done:
+                    seconds += 5
+                    progress(f"{activity} ({seconds} s)")
+            except KeyboardInterrupt:
+                with suppress(psycopg2.Error):
+                    self.connection.cancel()
+                raise
+            return future.result()
+
+    def members(self) -> list[Row]:
+        return self.rows(
+            "SELECT m.*, m.node_id = s.node_id AS is_self"
+            " FROM store.members m, store.status s ORDER BY m.name"
+        )
+
+    def to_member(self, member: Row, credentials: Mapping[str, str] | None = None) -> "Session":
+        """Connect to one of members(), by default with the credentials of this session."""
+        if member["is_self"]:
+            return self
+        # A member announces its address.  It has no say in how we authenticate it.
+        address = parse_dsn(member["conninfo"])
+        own = credentials or self.parameters
+        return Session(
+            {"port": "5432", "dbname": self.connection.info.dbname}
+            | {key: value for key, value in own.items() if key not in ADDRESS_OPTIONS}
+            | {key: value for key, value in address.items() if key in ADDRESS_OPTIONS}
+        )
+
+    def is_serving(self) -> bool:
+        """Tell whether the node is a member that can reach a majority."""
+        try:
+            self.rows("SELECT store.barrier()")
+        except psycopg2.Error as error:
+            # A role without the privilege cannot tell, and must try its request.
+            return bool(error.pgcode == "42501")
+        return True
+
+
+def connect(options: Namespace) -> Session:
+    """Connect as --dsn and --certs say.  Of a bundle's members, prefer one that is serving."""
+    given = parse_dsn(options.dsn)
+    if options.certs is None:
+        if not ("service" in given or os.environ.keys() & {"PGDATABASE", "PGSERVICE"}):
+            given.setdefault("dbname", "postgres")
+        return Session(given)
+
+    bundle = Bundle.load(options.certs)
+    if given.keys() & {"host", "hostaddr"}:
+        return Session({"dbname": bundle.database} | bundle.credentials() | given)
+    fallback = None
+    failures = []
+    for member in bundle.members:
+        try:
+            session = Session(bundle.address(member) | bundle.credentials() | given)
+        except psycopg2.OperationalError as error:
+            failures.append(f"\n  {member.name}: {describe(error)}")
+            continue
+        if session.is_serving():
+            return session
+        fallback = fallback or session
+    if fallback is None:
+        message = "could not connect to any member:" + "".join(failures)
+        raise CommandError(message, code=Exit.UNAVAILABLE)
+    return fallback

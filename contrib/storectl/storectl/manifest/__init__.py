@@ -1,0 +1,1 @@
+"""Kubernetes manifests: reading, printing, and what kubectl knows about kinds."""
