@@ -104,6 +104,7 @@ missing_packages()
 	[ -e /usr/include/postgresql/libpq-fe.h ] || say libpq-dev
 	[ -e /usr/include/nghttp2/nghttp2.h ] || say libnghttp2-dev
 	[ -e /usr/include/openssl/ssl.h ] || say libssl-dev
+	[ -e /usr/include/zlib.h ] || say zlib1g-dev
 	command -v curl >/dev/null || say curl
 	command -v pgrep >/dev/null || say procps
 	[ -z "${NEEDS_GNUPLOT:-}" ] || command -v gnuplot >/dev/null || say gnuplot-nox
@@ -219,6 +220,7 @@ exec_unprivileged()
 		BASELINE PG_TEST_TIMEOUT_DEFAULT PAGER PSQLRC BENCH_COMMIT ROUNDS SLICE CLIENTS DEPTH \
 		ETCD ETCD_LOAD TORTURE_SECONDS TORTURE_SEED TORTURE_RATE TORTURE_FAULTS STORE_UPGRADE_FROM \
 		OBJECTS PARTS CASES WATCH_SECONDS WATCH_SEED WATCH_RATE \
+		CI COPT STORE_CACHE NEWEST_PG_CONFIG GOPROXY http_proxy https_proxy no_proxy \
 		KUBE_APISERVER KUBE_CONTROLLER_MANAGER KUBECTL; do
 		if [ -n "${!name:-}" ]; then
 			environment+=("$name=${!name}")
@@ -264,6 +266,11 @@ enter_workshop()
 	fi
 
 	mkdir -p "$WORKSHOP/src"
+	# Upgrade tests and scripts/lint read earlier releases from the git history.
+	if [ -n "${NEEDS_HISTORY:-}" ] && [ -e .git ]; then
+		git clone -q --no-local --no-checkout . "$WORKSHOP/src" &&
+			git -C "$WORKSHOP/src" read-tree HEAD
+	fi
 	tar -c --exclude=./.git --exclude=./build --exclude=./tmp_check --exclude=./results \
 		--exclude='*.o' --exclude='*.bc' --exclude='*.d' --exclude='*.so' . |
 		tar -x -C "$WORKSHOP/src" --no-same-owner
@@ -308,7 +315,8 @@ install_privately()
 	pkglibdir=$("$PG_CONFIG" --pkglibdir)
 	sharedir=$("$PG_CONFIG" --sharedir)
 
-	make -s -C "$WORKSHOP/src" install PG_CONFIG="$PG_CONFIG" DESTDIR="$root" "$@" >/dev/null
+	make -s -C "$WORKSHOP/src" install PG_CONFIG="$PG_CONFIG" DESTDIR="$root" "$@" >/dev/null ||
+		return
 	BINDIR=$root$bindir
 	if [ ! -e "$BINDIR/postgres" ]; then
 		mkdir -p "$BINDIR"

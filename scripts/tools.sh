@@ -20,6 +20,7 @@ RUFF_VERSION=0.17.8
 MYPY_VERSION=2.5.0
 PYTHON_LINTERS=ruff-$RUFF_VERSION-mypy-$MYPY_VERSION
 GO_VERSION=1.26
+ETCD_VERSION=3.7.4
 
 is_cached()
 {
@@ -87,8 +88,25 @@ provide_go()
 	cached "go-$GO_VERSION" install_go && say "$STORE_CACHE/go-$GO_VERSION/bin"
 }
 
-# conda-forge's PGXS names the compiler that built it and lacks the Perl test
-# modules.  Those of the distribution's server also work with other versions.
+# "go install" refuses this module because of its replace directives.
+install_etcdctl()
+{
+	local module=go.etcd.io/etcd/etcdctl/v3
+
+	mkdir "$1" && cd "$1" && go mod init etcdctl && go get "$module@v$ETCD_VERSION" &&
+		go build -o bin/etcdctl $module
+}
+
+# Print the directory of a current etcdctl.  The unprivileged user builds it, which
+# also fills the Go build cache for the test clients.
+provide_etcdctl()
+{
+	cached "go/etcdctl-$ETCD_VERSION" install_etcdctl &&
+		say "$STORE_CACHE/go/etcdctl-$ETCD_VERSION/bin"
+}
+
+# conda-forge's PGXS describes the compiler and C library that built it, and lacks
+# the Perl test modules.  Those of the distribution also work with other versions.
 install_conda_postgresql()
 {
 	local pgxs=$2/lib/pgxs/src system
@@ -98,7 +116,8 @@ install_conda_postgresql()
 		cp -RL "$(dirname "$("$system" --pgxs)")/../test/perl" "$pgxs/test/" &&
 		sed -i -E -e 's/^(CC\s*=).*/\1 gcc/; s/^(PROVE\s*=).*/\1 prove/' \
 			-e 's/^(with_llvm\s*=).*/\1 no/; s/ -Wmissing-variable-declarations//' \
-			-e "s|^libpq = |&-Wl,-rpath,$2/lib |" "$pgxs/Makefile.global"
+			-e "s|^libpq = |&-Wl,-rpath,$2/lib |" "$pgxs/Makefile.global" &&
+		sed -i '/^#define HAVE_XLOCALE_H/d' "$2/include/server/pg_config.h"
 }
 
 # Unpack the distribution's source package $1 into ./source.  The package lists
@@ -112,7 +131,7 @@ fetch_source_package()
 	cp /etc/apt/sources.list /etc/apt/sources.list.d/* sources/ 2>/dev/null
 	sed -i -e '/^deb-src /d; s/^deb /deb-src /; s/^Types:.*/Types: deb-src/' sources/*
 	"${apt[@]}" update			# may fail for third-party repositories
-	"${apt[@]}" source --download-only "$1" &&
+	"${apt[@]}" source --download-only "$1/$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)" &&
 		tar -xf "$1"_*.orig.tar.bz2 -C source --strip-components=1 --no-same-owner
 }
 
@@ -135,7 +154,7 @@ provide_postgresql()
 	local packaged=/usr/lib/postgresql/$1/bin/pg_config
 
 	if [ "$1" = assert ]; then
-		ensure_packages bison bzip2 flex libicu-dev liblz4-dev pkg-config zlib1g-dev >&2
+		ensure_packages bison bzip2 flex libicu-dev liblz4-dev pkg-config >&2
 		cached postgresql-assert install_assert_postgresql || return
 	elif apt_offers "postgresql-server-dev-$1"; then
 		ensure_packages "postgresql-$1" "postgresql-server-dev-$1" >&2

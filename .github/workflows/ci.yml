@@ -1,5 +1,4 @@
-# Every test there is, with each major version of PostgreSQL: from the packages of
-# Debian 12 for its own, from those of the PostgreSQL project for the others.
+# scripts/check with each major version, from the PostgreSQL project's packages.
 name: CI
 on: [push, pull_request]
 
@@ -22,7 +21,6 @@ jobs:
           apt-get update
           apt-get install -y --no-install-recommends ca-certificates git postgresql-common
       - name: The PostgreSQL project's packages
-        if: matrix.postgresql != 15
         run: /usr/share/postgresql-common/pgdg/apt.postgresql.org.sh -y
       - name: PostgreSQL ${{ matrix.postgresql }}
         run: |
@@ -31,8 +29,16 @@ jobs:
           apt-get install -y --no-install-recommends postgresql-${{ matrix.postgresql }} \
             postgresql-server-dev-${{ matrix.postgresql }} libpq-dev
       - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0    # upgrade tests build earlier releases
+      - uses: actions/setup-go@v5
+        with:
+          go-version: '1.26'
+          cache: false
       - name: Check
-        run: scripts/check
+        run: |
+          chown -R root: .    # git refuses a repository of another user
+          scripts/check
 
   package:
     runs-on: ubuntu-latest

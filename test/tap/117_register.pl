@@ -12,6 +12,7 @@ use Test::More;
 
 my $json = JSON::PP->new->canonical->allow_nonref;
 my @objects = map { $json->decode($_) } StoreCluster::manifests();
+push @objects, @{ $json->decode(slurp_file('test/tap/data/custom_resources.json')) };
 my %definition;
 
 for my $object (@objects)
@@ -21,7 +22,6 @@ for my $object (@objects)
 	  $_->{schema}{openAPIV3Schema}
 	  for @{ $object->{spec}{versions} };
 }
-plan skip_all => 'there is no CustomResourceDefinition among the manifests' if !%definition;
 
 my $cluster = StoreCluster->new;
 my @sessions = map { $_->background_psql('postgres') } $cluster->nodes;

@@ -194,7 +194,7 @@ for my $try (@tries)
 
 	if (!$is_there{$command})
 	{
-		note("not run: etcdctl $command, which an old one does not have");
+	  SKIP: { skip("this etcdctl is too old for $command", 1) }
 		next;
 	}
 	my ($said, $complaints) = run($arguments, $input, $until);

@@ -7,6 +7,7 @@ use warnings;
 use FindBin;
 use lib "$FindBin::RealBin/lib";
 
+use Borrowed;
 use JSON::PP;
 use MIME::Base64;
 use PostgreSQL::Test::Cluster;
@@ -117,26 +118,26 @@ $leader = $cluster->wait_for_leader;
 # The official client
 # ---------------------------------------------------------------------------
 
+my $go = Borrowed::find_program('go');
+
 sub go
 {
 	my ($problem) = ('');
 	local $ENV{GOTOOLCHAIN} = 'local';
 
-	return '' if IPC::Run::run([ 'go', '-C', "$FindBin::RealBin/../etcd/concurrency", @_ ],
+	return '' if IPC::Run::run([ $go, '-C', "$FindBin::RealBin/../etcd/concurrency", @_ ],
 		'<', \undef, '>&', \$problem);
 	return $problem || 'failed';
 }
 
 my $program = PostgreSQL::Test::Utils::tempdir() . '/etcd_concurrency';
-my $missing = 'there is no Go';
-$missing = go('mod', 'download') if grep { -x "$_/go" } split /:/, $ENV{PATH};
-if ($missing)
+if (!$go)
 {
-	note('not run: locks of etcd\'s Go client: ' . (split /\n/, $missing)[0]);
+  SKIP: { skip('Go is needed to kill the leader under the Go client\'s locks', 1) }
 	done_testing();
 	exit;
 }
-is(go('build', '-o', $program, '.'), '', 'the client is built');
+is(go('build', '-o', $program, '.'), '', 'the client is built') or die;
 
 my ($input, $found) = ('', '');
 my $clients = IPC::Run::start([ $program, map { $address{ $_->name } } $cluster->nodes ],

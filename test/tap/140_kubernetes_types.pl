@@ -4,6 +4,7 @@
 use strict;
 use warnings;
 
+use Borrowed;
 use JSON::PP;
 use PostgreSQL::Test::Utils;
 use StoreCluster;
@@ -11,19 +12,9 @@ use Test::More;
 
 my $MODULE = 'k8s.io/api@v0.37.4';
 
-$ENV{PATH} .= ':/usr/local/go/bin';
-
-# (what go makes cannot be removed otherwise)
-local $ENV{GOFLAGS} = '-modcacherw';
-local $ENV{GOMODCACHE} = PostgreSQL::Test::Utils::tempdir;
-my $answer = eval { decode_json(scalar `go mod download -json $MODULE 2>/dev/null`) } // {};
-my $folder = $answer->{Dir};
-if (!$folder)
-{
-	pass("not run, for want of Go and $MODULE: " . ($answer->{Error} // 'there is no Go'));
-	done_testing();
-	exit;
-}
+my $go = Borrowed::program('go');
+my $answer = decode_json(scalar `$go mod download -json $MODULE`);
+my $folder = $answer->{Dir} or plan skip_all => "could not download $answer->{Error}";
 my $node = StoreCluster->server('node');
 
 # Where a field has come or gone since, a second file says what newer releases make of

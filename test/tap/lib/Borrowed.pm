@@ -24,12 +24,21 @@ our @EXPORT_OK = qw(program library library_path python_path);
 
 my $ROOT = "$ENV{TESTDIR}/../borrowed";
 
+# The path of a program, or undef.
+sub find_program
+{
+	my ($name) = @_;
+	my ($found) = grep { -x } map { "$_/$name" } "$ROOT/usr/bin", "$ROOT/usr/sbin",
+	  split(/:/, $ENV{PATH}), '/usr/sbin', '/usr/local/go/bin';
+
+	return $found;
+}
+
 # The path of a program; without it there is nothing to test.
 sub program
 {
 	my ($name) = @_;
-	my ($found) = grep { -x } map { "$_/$name" } "$ROOT/usr/bin", "$ROOT/usr/sbin",
-	  split(/:/, $ENV{PATH}), '/usr/sbin';
+	my $found = find_program($name);
 
 	plan skip_all => "needs $name; scripts/check gets it" unless $found;
 	return $found;
