@@ -291,6 +291,8 @@ serve_until_decided(void)
 			looked_ms = monotonic_ms();
 		}
 		MemoryContextReset(turn_context);
+		/* Answer the liveness probe of store.health(). */
+		pg_atomic_write_u64(&progress->raft_due_ms, PG_UINT64_MAX);
 		worker_sleep(founding_is_asked() ? FOUNDING_LOOK_MS :
 					 detached.former.damage != NULL ? DAMAGE_LOOK_MS : -1);
 	}

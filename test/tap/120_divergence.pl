@@ -148,6 +148,13 @@ verdicts_are(
 	"$name: this node is detached: its state differs from that of a majority of the members"
 	  . ' since index N or before',
 	'it is asked for its tables');
+
+# A health check asks the raft worker for a sign of life within two election timeouts.
+my $overdue = $damaged->safe_psql('postgres',
+	q{SELECT now() + 3 * current_setting('store.election_timeout')::interval FROM store.health()});
+ok( $damaged->poll_query_until('postgres',
+		"SELECT now() > '$overdue' AND message !~ 'has not moved' FROM store.health()"),
+	'its idle raft worker is not reported as hung');
 like($damaged->safe_psql('postgres', 'SELECT member, agrees, problem FROM store.verify()'),
 	qr/^$name\|f\|its resources are not what it has applied; this node is detached: [^;]*$/,
 	'it knows that its tables were damaged');
