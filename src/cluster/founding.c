@@ -153,6 +153,7 @@ write_new_cluster(void *arg)
 	log_store_reset(next);
 	incarnation_forget();
 	table_truncate("events");
+	table_truncate("key_events");
 	state_machine_forget_applied();
 	state_machine_jump(next->base_index);
 	epoch_begin_at_commit();

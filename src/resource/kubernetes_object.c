@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * kubernetes_object.c
- *	  Objects as API servers store them: in protobuf or JSON.
+ *	  Objects as API servers store them: in protobuf, JSON or CBOR.
  *
  * Copyright (c) 2026, store contributors
  *
@@ -13,6 +13,8 @@
 
 #include "resource/json_reader.h"
 #include "resource/jsonb_object.h"
+#include "resource/kubernetes_cbor.h"
+#include "resource/kubernetes_key.h"
 #include "resource/kubernetes_protobuf.h"
 #include "resource/resource.h"
 #include "resource/stamps.h"
@@ -20,6 +22,7 @@
 
 /* What a value begins with. */
 static const char protobuf_prefix[] = {'k', '8', 's', 0};
+static const uint8 cbor_prefix[] = {0xd9, 0xd9, 0xf7};
 static const char encrypted_prefix[] = {'k', '8', 's', ':', 'e', 'n', 'c', ':'};
 
 #define HAS_PREFIX(bytes, prefix) \
@@ -208,12 +211,6 @@ change_definition(Fields *root)
 	fields_set(root, "spec", &value);
 }
 
-static Bytes
-bytes_of(const char *text)
-{
-	return (Bytes) {text, text ? strlen(text) : 0};
-}
-
 Jsonb *
 kubernetes_decode(Bytes value, const ResourceKey *key, int64 revision)
 {
@@ -227,16 +224,21 @@ kubernetes_decode(Bytes value, const ResourceKey *key, int64 revision)
 	if (key != NULL)
 	{
 		revision_text[pg_lltoa(revision, revision_text)] = '\0';
-		claims.api_version = bytes_of(key_api_version(key));
-		claims.kind = bytes_of(key->kind);
-		claims.name = bytes_of(key->name);
-		claims.namespace = bytes_of(key->namespace);
-		claims.resource_version = bytes_of(revision_text);
+		claims.api_version = bytes_from_string(key_api_version(key));
+		claims.kind = bytes_from_string(key->kind);
+		claims.name = bytes_from_string(key->name);
+		claims.namespace = key->namespace ? bytes_from_string(key->namespace) : (Bytes) {0};
+		claims.resource_version = bytes_from_string(revision_text);
 	}
 	if (is_protobuf)
 		decoded = kubernetes_decode_protobuf(without_prefix(value), &claims, &problem);
 	else if (HAS_PREFIX(value, encrypted_prefix))
 		problem = encryption(value);
+	else if (HAS_PREFIX(value, cbor_prefix))
+	{
+		if ((decoded = decode_json(kubernetes_cbor_to_json(value))) == NULL)
+			problem = "invalid or unsupported CBOR";
+	}
 	else if ((decoded = decode_json(value)) == NULL)
 		problem = "no object in JSON or in Kubernetes' protobuf";
 
@@ -307,102 +309,6 @@ read_json(Bytes value, KubernetesClaims *claims)
 	}
 }
 
-/*
- * Take the last part off a key, which is behind a slash.  False, and nothing taken, if
- * there is none, or if another one is expected.
- */
-static bool
-take_part(Bytes *key, Bytes *part, const Bytes *expected)
-{
-	Size		start = key->length;
-
-	while (start > 0 && key->data[start - 1] != '/')
-		start--;
-	*part = (Bytes) {key->data + start, key->length - start};
-	if (start == 0 || part->length == 0 ||
-		(expected != NULL && bytes_compare(*part, *expected) != 0))
-		return false;
-	key->length = start - 1;
-	return true;
-}
-
-/* Tell whether a resource has the name that Kubernetes gives those of a kind. */
-static bool
-is_plural(Bytes resource, const char *kind)
-{
-	int			length = strlen(kind);
-	char		last = kind[length - 1];
-	const char *ending = "s";
-	Size		ending_length;
-
-	if (last == 's')
-		ending = "es";
-	else if (last == 'y')
-	{
-		ending = "ies";
-		length--;
-	}
-	ending_length = strlen(ending);
-	return resource.length == length + ending_length &&
-		pg_strncasecmp(resource.data, kind, length) == 0 &&
-		memcmp(resource.data + length, ending, ending_length) == 0;
-}
-
-/* Find the kind whose resources have a name, one of the core group if there is one. */
-static bool
-kind_of_resource(Bytes resource, KubernetesClaims *claims)
-{
-	const char *name;
-
-	for (int i = 0; (name = kubernetes_kind(i)) != NULL; i++)
-	{
-		const char *kind = strrchr(name, '/') + 1;
-		bool		is_core = strncmp(name, "v1/", 3) == 0;
-
-		if ((claims->kind.length > 0 && !is_core) || !is_plural(resource, kind))
-			continue;
-		claims->api_version = (Bytes) {name, kind - 1 - name};
-		claims->kind = (Bytes) {kind, strlen(kind)};
-	}
-	return claims->kind.length > 0;
-}
-
-/* Read the key of an encrypted value: .../RESOURCE/[NAMESPACE/]NAME. */
-static void
-read_key(Bytes key, KubernetesClaims *claims)
-{
-	Bytes		resource;
-
-	if (!take_part(&key, &claims->name, NULL) || !take_part(&key, &resource, NULL) ||
-		kind_of_resource(resource, claims))
-		return;
-	claims->namespace = resource;
-	if (take_part(&key, &resource, NULL))
-		(void) kind_of_resource(resource, claims);
-}
-
-/*
- * Take the resource off what is before the names in a key.  API servers keep their own
- * kinds in PREFIX/RESOURCE, those of extensions in PREFIX/GROUP/RESOURCE, and Services
- * and Endpoints in PREFIX/services/specs and /endpoints.
- */
-static bool
-take_resource(Bytes *key, Bytes group)
-{
-	static const Bytes services = {"services", 8};
-	Bytes		resource;
-	Bytes		above;
-
-	if (!take_part(key, &resource, NULL))
-		return false;
-	if (group.length > 0)
-		(void) take_part(key, &above, &group);
-	else if (bytes_compare(resource, (Bytes) {"specs", 5}) == 0 ||
-			 bytes_compare(resource, (Bytes) {"endpoints", 9}) == 0)
-		(void) take_part(key, &above, &services);
-	return true;
-}
-
 static char *
 string_of(Bytes bytes)
 {
@@ -432,27 +338,39 @@ is_uuid(Bytes text, pg_uuid_t *uuid)
 }
 
 bool
-kubernetes_identify(Bytes key, Bytes value, KubernetesIdentity *identity)
+kubernetes_identify(Bytes key, Bytes value, int rules, KubernetesIdentity *identity)
 {
 	KubernetesClaims claims = {0};
 	Bytes		group = {"", 0};
 	Bytes		version;
-	Bytes		part;
+	Bytes		origin;
+	bool		is_by_key = false;
 	const char *slash;
 
 	if (HAS_PREFIX(value, protobuf_prefix))
 		kubernetes_read_claims(without_prefix(value), &claims);
+	else if (HAS_PREFIX(value, encrypted_prefix) && rules < 2)
+		kubernetes_key_parse_v1(key, &claims);
 	else if (HAS_PREFIX(value, encrypted_prefix))
-		read_key(key, &claims);
+		is_by_key = true;
+	else if (HAS_PREFIX(value, cbor_prefix) && rules >= 2)
+	{
+		Bytes		json = kubernetes_cbor_to_json(value);
+
+		is_by_key = json.length == 0;
+		read_json(json, &claims);
+	}
 	else if (value.length > 0 && value.data[0] == '{')
 		read_json(value, &claims);
+	if (is_by_key && !kubernetes_key_parse(key, &claims, &origin))
+		return false;
 	if (claims.api_version.length == 0 || claims.kind.length == 0 || claims.name.length == 0)
 		return false;
 
 	version = claims.api_version;
-	if (bytes_compare(claims.kind, bytes_of(DEFINITION)) == 0 &&
-		bytes_compare(version, bytes_of(OLD_VERSION)) == 0)
-		version = bytes_of(NEW_VERSION);
+	if (bytes_compare(claims.kind, bytes_from_string(DEFINITION)) == 0 &&
+		bytes_compare(version, bytes_from_string(OLD_VERSION)) == 0)
+		version = bytes_from_string(NEW_VERSION);
 	slash = memchr(version.data, '/', version.length);
 	if (slash != NULL)
 	{
@@ -462,9 +380,8 @@ kubernetes_identify(Bytes key, Bytes value, KubernetesIdentity *identity)
 		version.length -= group.length + 1;
 	}
 	if (group.length > MAX_GROUP || version.length > MAX_KIND || claims.kind.length > MAX_KIND ||
-		jsonb_text(key).data != key.data || !take_part(&key, &part, &claims.name) ||
-		(claims.namespace.length > 0 && !take_part(&key, &part, &claims.namespace)) ||
-		!take_resource(&key, group))
+		jsonb_text(key).data != key.data ||
+		(!is_by_key && !kubernetes_key_prefix(key, group, &claims, &origin)))
 		return false;
 
 	identity->key.api_group = string_of(group);
@@ -472,7 +389,7 @@ kubernetes_identify(Bytes key, Bytes value, KubernetesIdentity *identity)
 	identity->key.kind = string_of(claims.kind);
 	identity->key.namespace = claims.namespace.length > 0 ? string_of(claims.namespace) : NULL;
 	identity->key.name = string_of(claims.name);
-	identity->origin = string_of(key);
+	identity->origin = string_of(origin);
 	identity->has_uid = is_uuid(claims.uid, &identity->uid);
 	identity->generation = claims.generation;
 	identity->labels = claims.labels;

@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * kubernetes_object.h
- *	  Objects as API servers store them: in protobuf or JSON.
+ *	  Objects as API servers store them: in protobuf, JSON or CBOR.
  *
  * Which object a value has can be told of every kind, because the metadata are the
  * first field of each.  To show the rest of one in protobuf takes the names of its
@@ -36,12 +36,12 @@ typedef struct KubernetesIdentity
 
 /*
  * Tell whether a value is an object of an API server, and which.  Its name and namespace are
- * the last parts of the key then.  Of an encrypted value the key says the kind, if it is one
- * of Kubernetes' own.
+ * the last parts of the key then.  An encrypted value is identified by its key alone; see
+ * kubernetes_key.h.  "rules" is a command version.
  *
  * Part of the rules that all members share: to change the answer is to change COMMAND_VERSION.
  */
-extern bool kubernetes_identify(Bytes key, Bytes value, KubernetesIdentity *identity);
+extern bool kubernetes_identify(Bytes key, Bytes value, int rules, KubernetesIdentity *identity);
 
 /*
  * Show a value as the API server would.  With the key that kubernetes_identify() found,

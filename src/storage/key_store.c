@@ -23,10 +23,10 @@
 #include "ipc/request.h"
 #include "miscadmin.h"
 #include "resource/hash.h"
-#include "resource/kubernetes_object.h"
 #include "storage/event_history.h"
 #include "storage/bufmgr.h"
 #include "storage/key_history.h"
+#include "storage/key_identity.h"
 #include "storage/lease_store.h"
 #include "storage/table_writer.h"
 #include "storage/tid_cache.h"
@@ -529,38 +529,6 @@ key_store_row_digest(const Datum *values, const bool *isnull)
 						kv.value.data, kv.value.length);
 }
 
-static Datum
-text_or_null(const char *text, bool *isnull)
-{
-	*isnull = (text == NULL);
-	return text ? CStringGetTextDatum(text) : (Datum) 0;
-}
-
-void
-key_store_describe(Datum *values, bool *isnull)
-{
-	KubernetesIdentity object;
-
-	memset(&isnull[KEYS_ORIGIN], true, KEYS_COLUMNS - KEYS_ORIGIN);
-	if (!kubernetes_identify(bytes_from_datum(values[KEYS_KEY]),
-							 bytes_from_datum(values[KEYS_VALUE]), &object))
-		return;
-	if (pg_atomic_read_u32(&progress->no_key_objects))
-		pg_atomic_write_u32(&progress->no_key_objects, 0);
-	values[KEYS_ORIGIN] = text_or_null(object.origin, &isnull[KEYS_ORIGIN]);
-	values[KEYS_API_GROUP] = text_or_null(object.key.api_group, &isnull[KEYS_API_GROUP]);
-	values[KEYS_KIND_VERSION] = text_or_null(object.key.version, &isnull[KEYS_KIND_VERSION]);
-	values[KEYS_KIND] = text_or_null(object.key.kind, &isnull[KEYS_KIND]);
-	values[KEYS_NAMESPACE] = text_or_null(object.key.namespace, &isnull[KEYS_NAMESPACE]);
-	values[KEYS_NAME] = text_or_null(object.key.name, &isnull[KEYS_NAME]);
-	values[KEYS_UID] = UUIDPGetDatum(memcpy(palloc(UUID_LEN), &object.uid, UUID_LEN));
-	isnull[KEYS_UID] = !object.has_uid;
-	values[KEYS_GENERATION] = Int64GetDatum(object.generation);
-	isnull[KEYS_GENERATION] = false;
-	values[KEYS_LABELS] = PointerGetDatum(object.labels);
-	isnull[KEYS_LABELS] = (object.labels == NULL);
-}
-
 void
 key_store_begin_entry(KeyStore *store, int64 index, const Command *command)
 {
@@ -702,7 +670,9 @@ add_event(KeyStore *store, const Datum *after, const bool *after_isnull,
 	Datum		values[KEY_EVENTS_COLUMNS] = {0};
 	bool		isnull[KEY_EVENTS_COLUMNS] = {false};
 
-	if (!deleted && !after_isnull[KEYS_KIND])
+	if (!deleted && !after_isnull[KEYS_KIND] &&
+		key_identity_covers(&after[KEYS_ORIGIN], &after_isnull[KEYS_ORIGIN],
+							&object[KEYS_ORIGIN], &object_isnull[KEYS_ORIGIN]))
 	{
 		object = after;
 		object_isnull = after_isnull;
@@ -765,7 +735,7 @@ key_store_put(KeyStore *store, Bytes key, const Bytes *value, const int64 *lease
 	/* (to find out can take as much memory as the value, and more) */
 	MemoryContextSwitchTo(store->row_context);
 	if (value != NULL)
-		key_store_describe(values, isnull);
+		key_identity_describe(values, isnull);
 	MemoryContextSwitchTo(caller);
 	add_event(store, values, isnull, slot, digest_before, digest_after);
 	if (slot == NULL)

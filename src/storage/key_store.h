@@ -142,12 +142,9 @@ enum
 };
 #define KEYS_STORED		KEYS_ORIGIN /* so many are no consequence of others */
 
-/* Set the columns from KEYS_ORIGIN on, palloc'd. */
-extern void key_store_describe(Datum *values, bool *isnull);
-
 /*
  * Let all processes know if no key is an object of an API server; the apply worker, at
- * its start.  key_store_describe() takes it back.
+ * its start.  key_identity_describe() takes it back.
  */
 extern void key_store_look_for_objects(void);
 

@@ -19,6 +19,7 @@
 #include "executor/spi.h"
 #include "storage/cluster_data.h"
 #include "storage/event_history.h"
+#include "storage/key_identity.h"
 #include "storage/key_store.h"
 #include "protocol/jsonb_validate.h"
 #include "miscadmin.h"
@@ -195,7 +196,7 @@ move_rows(StatePart part)
 		{
 			/* what follows from the rest is not copied */
 			memcpy(key, reader.slot->tts_values, KEYS_STORED * sizeof(Datum));
-			key_store_describe(key, key_isnull);
+			key_identity_describe(key, key_isnull);
 		}
 		else
 			check_row(RelationGetDescr(target), values, isnull);
@@ -232,8 +233,11 @@ state_copy_install(const AppliedPosition *position)
 	}
 	CommandCounterIncrement();
 
-	for (int part = 0; part < STATE_EVENTS; part++)
+	/* Backwards, because the cluster data say by which rules keys are identified. */
+	for (int part = STATE_EVENTS - 1; part >= 0; part--)
 	{
+		if (part == STATE_KEYS)
+			key_identity_open();
 		if (has_tables(part))
 			digest += move_rows((StatePart) part);
 	}

@@ -24,6 +24,7 @@
 #include "executor/spi.h"
 #include "storage/cluster_data.h"
 #include "storage/event_history.h"
+#include "storage/key_identity.h"
 #include "storage/key_request.h"
 #include "storage/lease_store.h"
 #include "resource/owners.h"
@@ -623,6 +624,26 @@ raise_key_floor(uint64 index)
 		key_store_set_floor(machine.keys, key_floor);
 }
 
+/* Reclassify the keys, unless an earlier entry did. */
+static void
+upgrade_keys(int version)
+{
+	if (version < 2 || key_identity_is_current())
+		return;
+	if (machine.keys != NULL)
+		key_store_close(machine.keys);
+	machine.keys = NULL;
+	history_flush(HISTORY_OF_KEYS);
+	key_identity_upgrade();
+}
+
+void
+state_machine_apply_version(int version)
+{
+	if (key_revision != 0)
+		upgrade_keys(version);
+}
+
 /* Apply a request of etcd's API.  The answer: code, revision, and message or error text. */
 static void
 apply_keys(const Command *command, uint64 index, Outcome *outcome)
@@ -743,6 +764,8 @@ state_machine_apply(const Command *command, uint64 index, Outcome *outcome)
 
 	if (command->version >= 2)
 		lease_store_begin_digest();
+	if (command->op == COMMAND_KEYS)
+		upgrade_keys(command->version);
 	if (command->op == COMMAND_TXN || command->op == COMMAND_COMPACT ||
 		command->op == COMMAND_KEYS)
 	{

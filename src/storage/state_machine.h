@@ -139,4 +139,7 @@ extern void state_machine_forget_applied(void);
  */
 extern void state_machine_jump(uint64 index);
 
+/* Apply the protocol version that a membership entry announces. */
+extern void state_machine_apply_version(int version);
+
 #endif							/* STORE_STATE_MACHINE_H */

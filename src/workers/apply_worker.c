@@ -33,6 +33,7 @@
 #include "workers/housekeeping.h"
 #include "storage/event_history.h"
 #include "ipc/listeners.h"
+#include "storage/key_identity.h"
 #include "storage/key_store.h"
 #include "storage/log_store.h"
 #include "storage/state_machine.h"
@@ -185,8 +186,10 @@ apply_entry(const LogEntry *entry)
 				Membership	membership;
 
 				/* The raft worker has put it into force; a session may wait. */
-				if (membership_decode(entry->data, entry->length, &membership) == NULL)
-					keep_answer(&membership.request, NULL, entry->index);
+				if (membership_decode(entry->data, entry->length, &membership) != NULL)
+					break;
+				state_machine_apply_version(membership.version);
+				keep_answer(&membership.request, NULL, entry->index);
 				break;
 			}
 	}
@@ -412,6 +415,7 @@ read_tables(void *arg)
 	log_store_read_state(&opening->state);
 	opening->position = state_machine_open();
 	key_store_look_for_objects();
+	key_identity_open();
 	history_open();
 	housekeeping_open();
 	opening->last_event = state_machine_last_event();

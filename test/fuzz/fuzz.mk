@@ -19,7 +19,8 @@ FUZZ_TARGETS = message command membership jsonb object record raft etcd json htt
 FUZZ_ETCD = etcd/buffer etcd/json_read etcd/json_write etcd/message
 FUZZ_STORE = protocol/command protocol/etcd_request protocol/jsonb_validate \
 	protocol/member_list protocol/peer_message resource/json_patch resource/json_reader \
-	resource/jsonb_object resource/jsonb_writer resource/kubernetes_object \
+	resource/jsonb_object resource/jsonb_writer resource/kubernetes_cbor \
+	resource/kubernetes_key resource/kubernetes_object \
 	resource/kubernetes_protobuf resource/object_path resource/resource resource/stamps \
 	resource/work
 FUZZ_CORE = $(notdir $(basename $(wildcard src/raft/*.c)))

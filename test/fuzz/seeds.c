@@ -204,6 +204,9 @@ random_stored_object(StringInfo buf)
 	static const char key[] = "/registry/things/space/name";
 	static const char json[] = "{\"apiVersion\": \"v1\", \"kind\": \"Thing\", \"metadata\": {\"name\":"
 		" \"name\", \"namespace\": \"space\", \"labels\": {\"a\": \"b\"}}, \"spec\": [-1.5e3, null, \"\\u00e9\"]}";
+	static const char cbor[] = "\331\331\367\244JapiVersionBv1DkindEThingHmetadata\242DnameDname"
+		"InamespaceEspaceDspec\205\071\003\347\371\076\001\326Babb\303\251\366";
+	static const char *const values[] = {json, cbor, "k8s:enc:aescbc:v1:key:data"};
 	static const char metadata[] = "\012\004name\032\005space\132\006\012\001a\022\001b";
 	const char *name = NULL;
 	const char *slash;
@@ -212,9 +215,9 @@ random_stored_object(StringInfo buf)
 
 	appendStringInfoChar(buf, strlen(key));
 	appendStringInfoString(buf, key);
-	if (below(6) == 0)
+	if (below(2) == 0)
 	{
-		appendStringInfoString(buf, json);
+		appendStringInfoString(buf, values[below(lengthof(values))]);
 		return;
 	}
 	while (name == NULL)
