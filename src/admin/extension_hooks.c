@@ -53,7 +53,7 @@ warn_member(void)
 {
 	NodeStatus *node = status_copy();
 
-	if (node->running && !node->removed && node->n_members > 1)
+	if (node->running && !node->removed && !node->unjoined && node->n_members > 1)
 		ereport(WARNING,
 				(errmsg("this node is still a member of its cluster"),
 				 errdetail("The others count it as a member that is down."),

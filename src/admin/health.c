@@ -27,6 +27,7 @@
 #include "miscadmin.h"
 #include "postmaster/postmaster.h"
 #include "cluster/reserved_connections.h"
+#include "cluster/standing.h"
 #include "common/stats.h"
 #include "ipc/endpoint_status.h"
 #include "ipc/node_status.h"
@@ -178,7 +179,8 @@ judge(const NodeStatus *node)
 
 	if (RecoveryInProgress())
 		return (Health) {"OK", "a standby, which takes no part in the cluster"};
-	if (!node->running || node->removed || node->detached || node->leader == 0)
+	if (!node->running || node->removed || node->detached || node->leader == 0 ||
+		standing_published() != STANDING_JOINED)
 		return critical(problem[0] != '\0' ? problem : "no leader is known");
 	if (node->problems[WORKER_APPLY][0] != '\0' || node->undecided || api_stall(node) != NULL ||
 		pg_atomic_read_u32(&progress->disk_space) != SPACE_ENOUGH || endpoint_is_missing())

@@ -20,11 +20,14 @@
 #include "api/api.h"
 #include "admin/join.h"
 
+#include "admin/bootstrap.h"
 #include "api/row_builder.h"
 #include "common/clock.h"
 #include "common/compat.h"
 #include "common/conninfo.h"
 #include "cluster/founding.h"
+#include "cluster/marker.h"
+#include "cluster/standing.h"
 #include "ipc/worker.h"
 #include "miscadmin.h"
 #include "replication/configuration.h"
@@ -46,13 +49,26 @@ STORE_FUNCTION(store_raft_identity);
  * ------------------------------------------------------------------------
  */
 
-/* Found a cluster of this node alone; called once, by the installation script. */
+/*
+ * Found a cluster of this node alone, unless clients may take it for a member of
+ * another one; called once, by the installation script.
+ */
 Datum
 store_found(PG_FUNCTION_ARGS)
 {
 	RaftState	state;
 
 	founding_describe_cluster(&state);
+	if (store_initial_cluster[0] != '\0')
+		standing_assign(&state, STANDING_UNJOINED);
+	else if (marker_is_set(MARKER_MEMBER))
+	{
+		standing_assign(&state, STANDING_UNJOINED);
+		ereport(WARNING,
+				(errmsg("this node will not serve requests until it has joined a cluster"),
+				 errdetail("The data directory has belonged to a cluster with other members."),
+				 errhint("Call store.rejoin() with the address of a member, or store.restore_as_new_cluster() to create a new cluster.")));
+	}
 	log_store_write_state(&state);
 	epoch_begin_at_commit();
 	PG_RETURN_VOID();
@@ -97,8 +113,8 @@ check_reachable(const char *conninfo, const char *identity)
 				 errhint("Set store.advertise of the joining node to an address under which the members reach it.")));
 }
 
-static bytea *
-encode_members(const NodeStatus *node)
+bytea *
+cluster_encode_members(const NodeStatus *node)
 {
 	Membership	membership;
 
@@ -182,7 +198,8 @@ store_raft_admit(PG_FUNCTION_ARGS)
 	leader = node->leader == 0 ? NULL : cluster_find(node, node->leader, NULL);
 	row_put(&row, UUIDPGetDatum(&node->cluster_id), found == NULL);
 	row_put(&row, Int64GetDatum(found ? (int64) found->member.id : 0), found == NULL);
-	row_put(&row, found ? PointerGetDatum(encode_members(node)) : (Datum) 0, found == NULL);
+	row_put(&row, found ? PointerGetDatum(cluster_encode_members(node)) : (Datum) 0,
+			found == NULL);
 	row_put_text(&row, leader ? leader->member.conninfo : NULL);
 	return row_return(fcinfo, &row);
 }
@@ -193,13 +210,14 @@ store_raft_admit(PG_FUNCTION_ARGS)
  */
 
 /* Wait until the workers are up.  CREATE EXTENSION has returned before the workers are up. */
-static NodeStatus *
-wait_until_running(void)
+NodeStatus *
+cluster_await_running(void)
 {
-	uint64		deadline = monotonic_ms() + store_request_timeout;
+	uint64		deadline = cluster_patience_from(monotonic_ms());
 	NodeStatus *node = status_copy();
 
-	while (!node->running && monotonic_ms() < deadline)
+	while ((!node->running || standing_published() == STANDING_UNKNOWN) &&
+		   monotonic_ms() < deadline)
 	{
 		cluster_pause();
 		status_read(node);
@@ -317,22 +335,20 @@ check_leader_is_reached(const Admission *admission)
 				 errhint("Correct store.advertise of the leader, or store.peer_options of this node.")));
 }
 
-static void
-adopt(const Admission *admission)
+void
+join_adopt(AdoptRequest header, const bytea *membership)
 {
-	AdoptRequest *request;
-	Size		length = VARSIZE(admission->membership) - VARHDRSZ;
+	StringInfoData request;
 	RequestId	id;
 	Answer		answer;
 
-	request = palloc0(sizeof(AdoptRequest) + length);
-	request->cluster_id = admission->cluster_id;
-	request->node_id = admission->node_id;
-	request->length = length;
-	memcpy((char *) request + sizeof(AdoptRequest), VARDATA(admission->membership), length);
+	header.length = VARSIZE(membership) - VARHDRSZ;
+	initStringInfo(&request);
+	appendBinaryStringInfo(&request, (char *) &header, sizeof(header));
+	appendBinaryStringInfo(&request, VARDATA(membership), header.length);
 
 	request_begin(&id);
-	request_call(QUEUED_ADOPT, &id, (char *) request, sizeof(AdoptRequest) + length, &answer);
+	request_call(QUEUED_ADOPT, &id, request.data, request.len, &answer);
 }
 
 /* Ask the leader, which may be busy with another change, to forget us. */
@@ -386,14 +402,17 @@ withdraw(const Admission *admission)
 
 /* Take on the identity.  If that fails for certain, the leader is asked to take it back. */
 static void
-enter(const Admission *admission)
+enter(const Admission *admission, const pg_uuid_t *token)
 {
+	AdoptRequest request = {
+		.token = *token, .cluster_id = admission->cluster_id, .node_id = admission->node_id
+	};
 	MemoryContext caller = CurrentMemoryContext;
 
 	PG_TRY();
 	{
 		check_leader_is_reached(admission);
-		adopt(admission);
+		join_adopt(request, admission->membership);
 	}
 	PG_CATCH();
 	{
@@ -418,7 +437,7 @@ check_may_join(const char *conninfo, const NodeStatus *node, bool same_cluster)
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("cannot join: \"%s\" is this node itself", conninfo),
 				 errhint("Give the address of a member of the cluster to join.")));
-	if (node->n_members > 1)
+	if (node->n_members > 1 && !node->unjoined)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("cannot join: this node is already a member of another cluster"),
@@ -432,8 +451,8 @@ check_may_join(const char *conninfo, const NodeStatus *node, bool same_cluster)
 }
 
 /* Check the address, without a statement in the server log that shows its password. */
-static void
-check_address(const char *conninfo)
+void
+join_check_address(const char *conninfo)
 {
 	const char *problem = conninfo_problem(conninfo, true);
 
@@ -447,32 +466,54 @@ check_address(const char *conninfo)
 				 errhidecontext(true)));
 }
 
+char *
+cluster_id_text(const pg_uuid_t *cluster_id)
+{
+	return DatumGetCString(DirectFunctionCall1(uuid_out, UUIDPGetDatum(cluster_id)));
+}
+
+void
+join_as_learner(const char *conninfo, const pg_uuid_t *token)
+{
+	Admission	admission;
+
+	ask_to_be_admitted(conninfo, cluster_id_text(token), &admission);
+	enter(&admission, token);
+}
+
+void
+join_finish(void)
+{
+	NodeStatus *node = cluster_await_running();
+
+	cluster_await_own_vote(&node->cluster_id, node->node_id);
+}
+
 Datum
 store_join(PG_FUNCTION_ARGS)
 {
 	char	   *conninfo = api_text_argument(fcinfo, 0, "conninfo");
 	NodeStatus *node;
-	char	   *identity;
-	Admission	admission;
 	bool		same_cluster;
 
 	policy_check_superuser("store.join()");
-	check_address(conninfo);
+	join_check_address(conninfo);
 	api_check_write("store.join()");
-	node = wait_until_running();
-	identity = DatumGetCString(DirectFunctionCall1(uuid_out, UUIDPGetDatum(&node->cluster_id)));
-	same_cluster = strcmp(server_identity_of(conninfo), identity) == 0;
-
-	/* Called again, after it was interrupted or for good measure. */
-	if (same_cluster && node->n_members > 1)
+	node = cluster_await_running();
+	if (standing_joins_by_itself())
 	{
-		cluster_await_own_vote(&node->cluster_id, node->node_id);
+		/* This takes turns with the cluster worker. */
+		rejoin(conninfo);
 		PG_RETURN_VOID();
 	}
+	same_cluster = strcmp(server_identity_of(conninfo), cluster_id_text(&node->cluster_id)) == 0;
 
-	check_may_join(conninfo, node, same_cluster);
-	ask_to_be_admitted(conninfo, identity, &admission);
-	enter(&admission);
-	cluster_await_own_vote(&admission.cluster_id, admission.node_id);
+	/* A repeated call only waits. */
+	if (!same_cluster || node->n_members == 1 || node->unjoined)
+	{
+		check_may_join(conninfo, node, same_cluster);
+		join_as_learner(conninfo, &node->cluster_id);
+	}
+	join_finish();
 	PG_RETURN_VOID();
 }

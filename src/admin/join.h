@@ -10,6 +10,7 @@
 
 #include "common/store.h"
 #include "ipc/node_status.h"
+#include "ipc/request.h"
 
 /* Wait for a moment between two looks; open to interrupts. */
 extern void cluster_pause(void);
@@ -33,5 +34,34 @@ extern MemberStatus *cluster_find(NodeStatus *node, uint64 id, const char *name)
  * as it makes progress.
  */
 extern void cluster_await_own_vote(const pg_uuid_t *cluster_id, uint64 node_id);
+
+/* Return when to give up a change of the cluster that made its last progress at start. */
+extern uint64 cluster_patience_from(uint64 start);
+
+/* On the leader: remove a member and wait for the commit.  RS503 means: try again. */
+extern void cluster_evict(uint64 id);
+
+/* Do as cluster_status(), but wait for a raft worker that is starting. */
+extern NodeStatus *cluster_await_running(void);
+
+extern char *cluster_id_text(const pg_uuid_t *cluster_id);
+
+/* Return the encoded membership of a status. */
+extern bytea *cluster_encode_members(const NodeStatus *node);
+
+/* Raise an ERROR unless a connection string is a plain address. */
+extern void join_check_address(const char *conninfo);
+
+/* Have the raft worker take on an identity.  Sets the length of the request. */
+extern void join_adopt(AdoptRequest header, const bytea *membership);
+
+/* Enter the cluster at conninfo as a learner, if this node still has that token. */
+extern void join_as_learner(const char *conninfo, const pg_uuid_t *token);
+
+/* Wait until this node, which has its new identity, serves clients. */
+extern void join_finish(void);
+
+/* Pass an operator's decision to the raft worker; cluster_id may be NULL. */
+extern Answer recover_decide(RecoverVerb verb, const pg_uuid_t *cluster_id);
 
 #endif							/* STORE_JOIN_H */

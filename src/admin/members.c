@@ -22,6 +22,7 @@
 #include "admin/join.h"
 
 #include "api/row_builder.h"
+#include "cluster/standing.h"
 #include "common/clock.h"
 #include "common/compat.h"
 #include "ipc/raft_queue.h"
@@ -50,6 +51,7 @@ STORE_FUNCTION(store_transfer_leadership);
 /* What can be asked of a leader. */
 #define VERB_REMOVE		"remove"
 #define VERB_WITHDRAW	"withdraw"	/* a learner, by its number */
+#define VERB_EVICT		"evict"		/* any member, by its number; local only */
 #define VERB_TRANSFER	"transfer"
 #define VERB_LOOK		"look"
 
@@ -167,8 +169,9 @@ steer(const char *verb, const char *name, Reply *reply)
 	}
 	memset(&request, 0, sizeof(request));
 	request.since_ms = monotonic_ms();
-	if (strcmp(verb, VERB_WITHDRAW) == 0)
-		request.learner = strtou64(name, NULL, 10);
+	request.only_learner = strcmp(verb, VERB_WITHDRAW) == 0;
+	if (request.only_learner || strcmp(verb, VERB_EVICT) == 0)
+		request.id = strtou64(name, NULL, 10);
 	else
 		strlcpy(request.name, name, sizeof(request.name));
 	for (;;)
@@ -188,6 +191,18 @@ steer(const char *verb, const char *name, Reply *reply)
 	}
 	later(reply, answer.sqlstate, answer.data, answer.data + strlen(answer.data) + 1, NULL);
 	reply->hint = reply->detail + strlen(reply->detail) + 1;
+}
+
+void
+cluster_evict(uint64 id)
+{
+	Reply		reply = {0};
+
+	steer(VERB_EVICT, psprintf(UINT64_FORMAT, id), &reply);
+	if (reply.done)
+		return;
+	reply.sqlstate = ERRCODE_STORE_UNAVAILABLE;
+	raise_reply(&reply);
 }
 
 /* Ask this node, as the leader, for one step. */
@@ -273,8 +288,8 @@ cluster_find(NodeStatus *node, uint64 id, const char *name)
 	return NULL;
 }
 
-static uint64
-patience_from(uint64 start)
+uint64
+cluster_patience_from(uint64 start)
 {
 	return start + Max((uint64) store_request_timeout, 10 * (uint64) store_election_timeout);
 }
@@ -354,7 +369,7 @@ ask(const char *verb, const char *name, Reply *reply)
 static void
 insist(const char *verb, const char *name)
 {
-	uint64		deadline = patience_from(monotonic_ms());
+	uint64		deadline = cluster_patience_from(monotonic_ms());
 	char	   *told = pstrdup("");
 	Reply		reply;
 
@@ -423,7 +438,7 @@ keep_vigil(Vigil *vigil, int64 extra)
 						vigil->name, reply.held, reply.total,
 						reply.copying ? ", fetching a copy" : "")));
 	}
-	if (now >= patience_from(vigil->last_progress))
+	if (now >= cluster_patience_from(vigil->last_progress))
 		raise_reply(&reply);
 	return false;
 }
@@ -434,6 +449,7 @@ cluster_await_own_vote(const pg_uuid_t *cluster_id, uint64 node_id)
 	NodeStatus *node = palloc0(sizeof(NodeStatus));
 	MemberStatus *self;
 	Vigil		vigil;
+	uint64		applied = 0;
 	bool		granted = false;
 
 	begin_vigil(&vigil, NULL);
@@ -444,8 +460,13 @@ cluster_await_own_vote(const pg_uuid_t *cluster_id, uint64 node_id)
 		if (node->running && node->node_id == node_id && self != NULL &&
 			memcmp(&node->cluster_id, cluster_id, sizeof(pg_uuid_t)) == 0)
 		{
-			if (self->member.role == RAFT_VOTER)
+			uint64		now_applied = pg_atomic_read_u64(&progress->applied_index);
+
+			if (self->member.role == RAFT_VOTER && standing_published() == STANDING_JOINED)
 				return;
+			if (now_applied != applied)
+				vigil.last_progress = monotonic_ms();
+			applied = now_applied;
 			if (vigil.name == NULL)
 			{
 				vigil.name = pstrdup(self->member.name);
@@ -456,7 +477,7 @@ cluster_await_own_vote(const pg_uuid_t *cluster_id, uint64 node_id)
 		if (vigil.name != NULL && !granted)
 			granted = keep_vigil(&vigil,
 								 (int64) pg_atomic_read_u64(&progress->last_index));
-		else if (monotonic_ms() >= patience_from(vigil.last_progress))
+		else if (monotonic_ms() >= cluster_patience_from(vigil.last_progress))
 			ereport(ERROR,
 					(errcode(ERRCODE_STORE_UNAVAILABLE),
 					 errmsg("this node was admitted, and does not hear from the cluster"),
@@ -480,7 +501,7 @@ name_argument(FunctionCallInfo fcinfo)
 static void
 await_own_removal(void)
 {
-	uint64		deadline = patience_from(monotonic_ms());
+	uint64		deadline = cluster_patience_from(monotonic_ms());
 
 	while (!status_is_removed())
 	{
@@ -554,7 +575,7 @@ Datum
 store_transfer_leadership(PG_FUNCTION_ARGS)
 {
 	NodeStatus *node = palloc0(sizeof(NodeStatus));
-	uint64		deadline = patience_from(monotonic_ms());
+	uint64		deadline = cluster_patience_from(monotonic_ms());
 	char	   *name = "";
 	uint64		first = 0;
 	bool		told = false;

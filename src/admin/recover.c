@@ -25,8 +25,8 @@ STORE_FUNCTION(store_keep_identity);
 STORE_FUNCTION(store_restore_as_new_cluster);
 STORE_FUNCTION(store_recover_without_quorum);
 
-static Answer
-decide(RecoverVerb verb, const pg_uuid_t *cluster_id)
+Answer
+recover_decide(RecoverVerb verb, const pg_uuid_t *cluster_id)
 {
 	RecoverRequest request;
 	RequestId	id;
@@ -70,7 +70,7 @@ store_keep_identity(PG_FUNCTION_ARGS)
 {
 	policy_check_superuser("store.keep_identity()");
 	api_check_write("store.keep_identity()");
-	(void) decide(RECOVER_KEEP_IDENTITY, NULL);
+	(void) recover_decide(RECOVER_KEEP_IDENTITY, NULL);
 	ereport(WARNING,
 			(errmsg("this node goes on under its identity"),
 			 errdetail("If another copy of it runs, or if this one is not the newest, what was acknowledged may be lost.")));
@@ -81,7 +81,7 @@ store_keep_identity(PG_FUNCTION_ARGS)
 static Datum
 new_cluster(RecoverVerb verb, const pg_uuid_t *cluster_id)
 {
-	Answer		answer = decide(verb, cluster_id);
+	Answer		answer = recover_decide(verb, cluster_id);
 
 	ereport(WARNING,
 			(errmsg("this node is a cluster of its own now"),

@@ -14,6 +14,7 @@
 #include "admin/status.h"
 #include "cluster/lock_conflict.h"
 #include "catalog/pg_index.h"
+#include "cluster/standing.h"
 #include "common/clock.h"
 #include "common/compat.h"
 #include "common/release.h"
@@ -93,6 +94,25 @@ api_stall(const NodeStatus *node)
 	return NULL;
 }
 
+/* Say what a node that does not serve yet is waiting for. */
+static const char *
+standing_problem(const NodeStatus *node)
+{
+	if (standing_joins_by_itself())
+		return node->problems[WORKER_CLUSTER];
+	switch (standing_published())
+	{
+		case STANDING_UNJOINED:
+			return "call store.rejoin(), or store.restore_as_new_cluster() to create a new cluster";
+		case STANDING_CATCHING_UP:
+			return "this node has not caught up with its cluster yet";
+		case STANDING_RESETTING:
+			return "store.rejoin() has not finished";
+		default:
+			return "";
+	}
+}
+
 /* Return the problems there are, the most basic first: none of them may hide another. */
 const char *
 api_problem(const NodeStatus *node)
@@ -101,6 +121,7 @@ api_problem(const NodeStatus *node)
 	const char *lock = lock_conflict_problem();
 	const char *problems[] = {
 		node->problems[WORKER_RAFT],
+		standing_problem(node),
 		node->problems[WORKER_LAUNCHER],
 		node->running ? "" : "the raft worker is not running",
 		stall ? stall : "",
@@ -149,7 +170,7 @@ store_node_status(PG_FUNCTION_ARGS)
 	bool		known;
 
 	/* A node may have lost who it was. */
-	known = node->running && node->node_id != 0;
+	known = node->running && node->node_id != 0 && !node->unjoined;
 
 	row_put(&row, UUIDPGetDatum(&node->cluster_id), !known);
 	row_put(&row, Int64GetDatum((int64) node->node_id), !known);
@@ -180,7 +201,7 @@ store_member_status(PG_FUNCTION_ARGS)
 	InitMaterializedSRF(fcinfo, 0);
 	leader = (node->state == RAFT_LEADER);
 
-	for (uint32 i = 0; i < node->n_members; i++)
+	for (uint32 i = 0; i < node->n_members && !node->unjoined; i++)
 	{
 		const MemberStatus *member = &node->members[i];
 		Row			row = {0};

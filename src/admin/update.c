@@ -13,10 +13,11 @@
 
 #include "access/table.h"
 #include "access/xact.h"
-#include "cluster/founding.h"
 #include "commands/extension.h"
 #include "common/compat.h"
 #include "executor/spi.h"
+#include "replication/configuration.h"
+#include "storage/log_store.h"
 #include "storage/table_writer.h"
 #include "utils/builtins.h"
 #include "utils/rel.h"
@@ -40,7 +41,8 @@ store_begin_update(PG_FUNCTION_ARGS)
 	{
 		RaftState	state;
 
-		founding_describe_cluster(&state);
+		log_store_read_state(&state);
+		state.base_membership.version = configuration_supported_version();
 		log_store_write_state(&state);
 	}
 	PG_RETURN_VOID();

@@ -20,6 +20,7 @@
 #include "nodes/params.h"
 #include "ipc/read_index.h"
 #include "cluster/recovery.h"
+#include "cluster/standing.h"
 #include "ipc/request.h"
 #include "common/stats.h"
 #include "ipc/node_status.h"
@@ -146,6 +147,28 @@ api_check_write(const char *function)
 }
 
 void
+api_check_rebuild(const char *function)
+{
+	ListCell   *lc;
+
+	if (!status_is_removed() || !settings_in_store_database())
+		api_check_member(function);
+	PreventCommandIfReadOnly(function);
+	foreach(lc, written_tables())
+	{
+		LOCKTAG		tag;
+
+		SET_LOCKTAG_RELATION(tag, MyDatabaseId, lfirst_oid(lc));
+		if (LockHeldByMe(&tag, AccessShareLock, false))
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_IN_USE),
+					 errmsg("cannot call %s in a transaction that has read store.%s",
+							function, get_rel_name(lfirst_oid(lc))),
+					 errhint("End the transaction first.")));
+	}
+}
+
+void
 api_check_can_wait(const char *function, const char *hint)
 {
 	if (IsolationUsesXactSnapshot())
@@ -176,6 +199,16 @@ has_diverged(void)
 void
 api_check_serving(void)
 {
+	Standing	standing = standing_current();
+
+	if (standing != STANDING_JOINED)
+		ereport(ERROR,
+				(errcode(ERRCODE_STORE_UNAVAILABLE),
+				 standing == STANDING_CATCHING_UP ?
+				 errmsg("this node has not caught up with its cluster yet") :
+				 errmsg("this node has not joined a cluster"),
+				 errdetail("Nothing was read or written."),
+				 errhint("Use another member. See store.status for what this node is waiting for.")));
 	if (has_diverged())
 		ereport(ERROR,
 				(errcode(ERRCODE_STORE_UNAVAILABLE),

@@ -25,12 +25,18 @@ extern void api_check_member(const char *function);
 /* Check the same, and that the transaction is not read-only. */
 extern void api_check_write(const char *function);
 
+/*
+ * Do as api_check_write(), for a function that has the tables truncated: this node
+ * may have been removed, and the transaction must not even have read them.
+ */
+extern void api_check_rebuild(const char *function);
+
 /* Raise an ERROR if the transaction keeps its snapshot while a function waits for a change. */
 extern void api_check_can_wait(const char *function, const char *hint);
 
 /*
  * Raise RS503 if the state of this node differs from that of a majority of the members:
- * it may be wrong.
+ * it may be wrong.  Likewise if this node has not joined and caught up.
  */
 extern void api_check_serving(void);
 

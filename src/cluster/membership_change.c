@@ -20,6 +20,8 @@
 
 #include "cluster/membership_change.h"
 
+#include "cluster/marker.h"
+#include "cluster/standing.h"
 #include "ipc/request.h"
 #include "ipc/worker.h"
 #include "replication/configuration.h"
@@ -208,7 +210,7 @@ static bool
 answer_gone(const QueuedRecord *record, const MemberRequest *request,
 			const struct raft_update *update)
 {
-	if (request->learner == 0 && !membership_was_removed(configuration_current(), request->name))
+	if (request->id == 0 && !membership_was_removed(configuration_current(), request->name))
 		return refuse_unknown(record, request->name);
 	if (configuration_index() <= update->commit_index)
 		return answer_done(record);
@@ -226,11 +228,12 @@ begin_remove(const QueuedRecord *record, const struct raft *node,
 	Member	   *member;
 	StringInfoData missing;
 
-	member = request->learner != 0 ? membership_find(&next, request->learner) :
+	member = request->id != 0 ? membership_find(&next, request->id) :
 		membership_find_name(&next, name);
 	if (member == NULL)
 		return answer_gone(record, request, update);
-	if (request->learner != 0 && member->role != RAFT_LEARNER)
+	name = pstrdup(member->name);
+	if (request->only_learner && member->role != RAFT_LEARNER)
 		return answer_done(record);
 	if (member->role == RAFT_VOTER && membership_n_voters(&next) == 1)
 		return request_refuse(&record->request, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
@@ -450,6 +453,28 @@ is_idle_and_empty(void)
 	return empty;
 }
 
+/* Tell whether this node can take on another identity.  Answers if not. */
+static bool
+may_adopt(const QueuedRecord *record, const RaftState *former)
+{
+	const AdoptRequest *request = (const AdoptRequest *) record->data;
+	bool		unjoined = standing_of(former) == STANDING_UNJOINED;
+
+	if (!unjoined && (request->is_pledge || configuration_current()->n_members > 1))
+		return request_refuse(&record->request, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
+							  "this node is already a member of a cluster", NULL, NULL);
+	if (memcmp(&request->token, &former->cluster_id, sizeof(pg_uuid_t)) != 0)
+		return request_refuse(&record->request, ERRCODE_STORE_UNAVAILABLE,
+							  "the identity of this node was changed concurrently",
+							  NULL, "Try again.");
+	if (!unjoined && !is_idle_and_empty())
+		return request_refuse(&record->request, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
+							  "cannot join: the store of this node is not empty",
+							  "Joining a cluster would replace its resources and history.",
+							  "Drop and create the extension on this node to empty it.");
+	return true;
+}
+
 void
 membership_change_adopt(const QueuedRecord *record)
 {
@@ -463,12 +488,6 @@ membership_change_adopt(const QueuedRecord *record)
 	if (record->length < sizeof(AdoptRequest) ||
 		record->length != sizeof(AdoptRequest) + request->length)
 		return;
-	if (configuration_current()->n_members > 1)
-	{
-		request_refuse(&record->request, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
-					   "this node is already a member of a cluster", NULL, NULL);
-		return;
-	}
 	problem = membership_decode(record->data + sizeof(AdoptRequest), request->length,
 								&state.base_membership);
 	if (problem != NULL)
@@ -478,32 +497,36 @@ membership_change_adopt(const QueuedRecord *record)
 					   NULL, NULL);
 		return;
 	}
-	if (!is_idle_and_empty())
-	{
-		request_refuse(&record->request, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
-					   "cannot join: the store of this node is not empty",
-					   "Joining a cluster would replace its resources and history.",
-					   "Drop and create the extension on this node to empty it.");
-		return;
-	}
-	if (!request_claim(&record->request))
+	worker_begin("reading the state of this member");
+	log_store_read_state(former);
+	worker_commit();
+	if (!may_adopt(record, former) || !request_claim(&record->request))
 		return;
 
 	worker_begin("entering another cluster");
-	log_store_read_state(former);
 	state.home = former->home;
 	state.start = former->start;
 	state.cluster_id = request->cluster_id;
 	state.node_id = request->node_id;
+	standing_assign(&state, request->is_pledge ? STANDING_UNJOINED : STANDING_CATCHING_UP);
+	if (request->is_pledge)
+	{
+		log_store_write_state(&state);
+		worker_commit();
+		request_answer(&record->request, &answer);
+		return;
+	}
+	marker_set(MARKER_MEMBER, true);
 	log_store_reset(&state);
 	incarnation_forget();			/* numbers of members mean others there */
 	state_machine_clear();
 	epoch_begin_at_commit();
 	worker_commit();
+	status_set_stopped();
 	request_answer(&record->request, &answer);
 
 	/* What this process knows is of the former cluster; nothing may be written. */
-	ereport(LOG, (errmsg("this node has entered another cluster as member " UINT64_FORMAT,
+	ereport(LOG, (errmsg("this node has joined a cluster as member " UINT64_FORMAT,
 						 state.node_id)));
 	proc_exit(1);
 }

@@ -77,7 +77,7 @@ extern bool membership_change_upgrade(uint64 now_ms, struct raft_event *event, L
 /*
  * Serve QUEUED_ADOPT: become a member of another cluster, with an empty log and
  * empty tables.  Answers the request and starts a new epoch, which ends this
- * worker.
+ * worker.  A pledge (admin/bootstrap.c) is only recorded.
  */
 extern void membership_change_adopt(const QueuedRecord *record);
 

@@ -16,7 +16,10 @@
 
 #include "common/clock.h"
 #include "cluster/founding.h"
+#include "cluster/marker.h"
+#include "cluster/membership_change.h"
 #include "cluster/server_identity.h"
+#include "cluster/standing.h"
 #include "mb/pg_wchar.h"
 #include "ipc/read_index.h"
 #include "ipc/request.h"
@@ -65,6 +68,22 @@ is_damaged(const RaftState *state)
 {
 	return strncmp(state->shut_out, DAMAGED_MARK, strlen(DAMAGED_MARK)) == 0;
 }
+
+/* Tell whether the stored state forbids this member to take part. */
+static bool
+is_shut_out(const RaftState *state)
+{
+	return state->shut_out[0] != '\0' && standing_of(state) != STANDING_CATCHING_UP;
+}
+
+static bool
+is_unjoined(void)
+{
+	return detached.former.damage == NULL &&
+		standing_of(&detached.former.state) == STANDING_UNJOINED;
+}
+
+static void publish_detached(void);
 
 static void
 read_log(void *arg)
@@ -124,7 +143,7 @@ keep_identity(const QueuedRecord *record)
 					   psprintf("Reason: %s.", detached.reason), SHUT_OUT_HINT);
 		return;
 	}
-	if (state->shut_out[0] != '\0')
+	if (is_shut_out(state))
 	{
 		request_refuse(&record->request, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 					   "cannot keep the identity of a member that the others have shut out",
@@ -136,7 +155,7 @@ keep_identity(const QueuedRecord *record)
 
 	worker_begin("keeping the identity of the member");
 	server_identity_here(&here);
-	log_store_save_start(&here, server_identity_next_start(state->start), "");
+	log_store_save_start(&here, server_identity_next_start(state->start), state->shut_out);
 	worker_commit();
 	ereport(LOG, (errmsg("this node keeps its identity, by an operator's order")));
 	request_answer(&record->request, &answer);
@@ -194,12 +213,25 @@ serve_verb(const QueuedRecord *record)
 		case RECOVER_WITHOUT_QUORUM:
 			give_up_cluster(record, &request->cluster_id);
 			break;
+		case RECOVER_RESET:
+			if (request_claim(&record->request))
+				standing_reset(&detached.membership, &record->request);
+			break;
 	}
 }
 
 static void
 serve_detached(const QueuedRecord *record)
 {
+	if (record->kind == QUEUED_ADOPT && is_unjoined())
+	{
+		membership_change_adopt(record);
+		worker_begin("reading the state of this member");
+		read_state(NULL);
+		worker_commit();
+		publish_detached();
+		return;
+	}
 	switch (record->kind)
 	{
 		case QUEUED_NOTHING:
@@ -229,13 +261,14 @@ publish_detached(void)
 	NodeStatus *status = palloc0(sizeof(NodeStatus));
 	const Membership *membership = &detached.membership;
 	const RaftState *state = &detached.former.state;
-	Member	   *self = membership_find(&detached.membership, state->node_id);
+	Member	   *self = is_unjoined() ? NULL : membership_find(&detached.membership, state->node_id);
 
 	status->cluster_id = state->cluster_id;
 	status->node_id = state->node_id;
 	strlcpy(status->name, self != NULL ? self->name : settings_node_name(), sizeof(status->name));
 	status->state = RAFT_DETACHED;
 	status->detached = true;
+	status->unjoined = is_unjoined();
 	status->term = state->term;
 	status->first_index = state->base_index + 1;
 	status->n_members = membership->n_members;
@@ -244,7 +277,8 @@ publish_detached(void)
 	status_publish(status);
 	status_set_divergence(NULL, false);
 	status_set_version(membership->version);
-	status_set_problem(WORKER_RAFT, psprintf("this node is detached: %s", detached.reason));
+	status_set_problem(WORKER_RAFT, is_unjoined() ? "this node has not joined a cluster" :
+					   psprintf("this node is detached: %s", detached.reason));
 	pg_atomic_write_u64(&progress->last_index, detached.former.last_index);
 	pfree(status);
 }
@@ -309,12 +343,22 @@ recovery_run_detached(const char *reason, const char *damage)
 		detached.reason = psprintf(DAMAGED_MARK ": %s", former->damage);
 	pg_atomic_write_u32(&progress->divergence,
 						has_diverged(&former->state) ? DIVERGENCE_FOUND : DIVERGENCE_NONE);
+	pg_atomic_write_u32(&progress->standing, standing_of(&former->state));
+	raft_queue_begin();
+	if (is_unjoined())
+	{
+		/* A clone must not share the token, or the pledge, of its original. */
+		if (server_identity_difference(&former->state.home) != NULL)
+			standing_reset(&detached.membership, NULL);
+		serve_until_decided();
+	}
+	if (detached.membership.n_members > 1)
+		marker_set(MARKER_MEMBER, true);
 	ereport(WARNING,
 			(errmsg("this node does not take part in its cluster: %s", detached.reason),
 			 errdetail("Votes and acknowledgements of a member that lacks or forgot something could lose what was acknowledged."),
-			 errhint("%s", former->damage != NULL || former->state.shut_out[0] != '\0' ?
+			 errhint("%s", former->damage != NULL || is_shut_out(&former->state) ?
 					 SHUT_OUT_HINT : VERBS_HINT)));
-	raft_queue_begin();
 	serve_until_decided();
 }
 
@@ -328,7 +372,7 @@ recovery_begin_start(RaftState *state)
 {
 	const char *problem;
 
-	if (state->shut_out[0] != '\0' && !recovery_was_removed(state))
+	if (is_shut_out(state) && !recovery_was_removed(state))
 		return state->shut_out;
 	problem = server_identity_difference(&state->home);
 	if (problem != NULL)
@@ -506,6 +550,12 @@ recovery_serve(const QueuedRecord *record, const struct raft_update *update)
 
 	if (record->length != sizeof(RecoverRequest))
 		return;
+	if (request->verb == RECOVER_RESET)
+	{
+		if (request_claim(&record->request))
+			standing_reset(configuration_current(), &record->request);
+		return;
+	}
 	is_alone = request->verb == RECOVER_AS_NEW_CLUSTER && configuration_current()->n_members == 1;
 	if (request->verb != RECOVER_WITHOUT_QUORUM && !is_alone)
 	{

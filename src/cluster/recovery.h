@@ -11,7 +11,7 @@
  *
  *	store.keep_identity()			this is the one and newest copy of the member
  *	store.restore_as_new_cluster()	a cluster of its own, with this state
- *	DROP EXTENSION					to join the cluster again as a new member
+ *	store.rejoin()					to join the cluster again as a new member
  *
  * store.recover_without_quorum() makes a running survivor of a cluster that
  * lost its majority for good a cluster of its own, in the same way.

@@ -14,6 +14,7 @@
 
 #include "commands/dbcommands.h"
 #include "common/conninfo.h"
+#include "common/initial_cluster.h"
 #include "miscadmin.h"
 #include "postmaster/postmaster.h"
 #include "utils/guc.h"
@@ -25,6 +26,7 @@
 char	   *store_database = NULL;
 char	   *store_node_name = NULL;
 char	   *store_advertise = NULL;
+char	   *store_initial_cluster = NULL;
 char	   *store_peer_options = NULL;
 int			store_heartbeat_interval = 100;
 int			store_election_timeout = 1000;
@@ -104,6 +106,19 @@ check_advertise(char **newval, void **extra, GucSource source)
 }
 
 static bool
+check_initial_cluster(char **newval, void **extra, GucSource source)
+{
+	InitialCluster cluster;
+	const char *problem = initial_cluster_parse(*newval, &cluster);
+
+	if (problem == NULL)
+		return true;
+	GUC_check_errdetail("Entry %d is invalid. %s", cluster.n_members + 1, problem);
+	GUC_check_errhint("List the members as name=host:port, separated by commas.");
+	return false;
+}
+
+static bool
 check_peer_options(char **newval, void **extra, GucSource source)
 {
 	return check_conninfo("store.peer_options", *newval, false);
@@ -177,8 +192,11 @@ static const struct
 	"Empty: cluster_name, or else the address and port of the server.",
 	&store_node_name, "", PGC_SIGHUP, 0, check_node_name},
 	{"store.advertise", "Connection string with which the other members reach this node.",
-	"Empty: the server's own first listen address, port and store.database.",
+	"Empty: its entry in store.initial_cluster, or else the server's first listen address, port and store.database.",
 	&store_advertise, "", PGC_SIGHUP, 0, check_advertise},
+	{"store.initial_cluster", "Members of the cluster that an empty node founds or joins.",
+	"A comma-separated list of name=host:port, identical on all members.",
+	&store_initial_cluster, "", PGC_SIGHUP, 0, check_initial_cluster},
 	{"store.peer_options", "Connection options added to every connection to another member.",
 	"Such as user, sslmode, sslcert and passfile.",
 	&store_peer_options, "", PGC_SIGHUP, GUC_SUPERUSER_ONLY, check_peer_options},
@@ -287,8 +305,16 @@ settings_node_name(void)
 char *
 settings_advertise(void)
 {
+	InitialCluster cluster;
+
 	if (store_advertise[0] != '\0')
 		return pstrdup(store_advertise);
+	(void) initial_cluster_parse(store_initial_cluster, &cluster);
+	for (int i = 0; i < cluster.n_members; i++)
+	{
+		if (strcmp(cluster.members[i].name, settings_node_name()) == 0)
+			return initial_cluster_conninfo(&cluster.members[i]);
+	}
 	return psprintf("host=%s port=%d dbname=%s", conninfo_value(own_host()), PostPortNumber,
 					conninfo_value(store_database));
 }

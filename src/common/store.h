@@ -71,6 +71,7 @@ typedef enum ReadConsistency
 extern char *store_database;
 extern char *store_node_name;
 extern char *store_advertise;
+extern char *store_initial_cluster;
 extern char *store_peer_options;
 extern int	store_heartbeat_interval;
 extern int	store_election_timeout;

@@ -83,6 +83,7 @@ status_reset_progress(void)
 	pg_atomic_write_u32(&progress->no_key_objects, 0);
 	pg_atomic_write_u32(&progress->version, 0);
 	pg_atomic_write_u32(&progress->divergence, DIVERGENCE_UNKNOWN);
+	pg_atomic_write_u32(&progress->standing, STANDING_UNKNOWN);
 	pg_atomic_write_u32(&progress->lost, LOST_NOTHING);
 }
 
@@ -229,8 +230,19 @@ status_set_problem(int which, const char *problem)
 	if (strncmp(to, problem, size - 1) == 0)
 		return;
 	LWLockAcquire(node_lock, LW_EXCLUSIVE);
-	strlcpy(to, problem, size);
+	strlcpy(to, problem, pg_mbcliplen(problem, strlen(problem), size - 1) + 1);
 	LWLockRelease(node_lock);
+}
+
+const char *
+status_not_ready(void)
+{
+	char		reason[sizeof(shared->node.problems[0])];
+
+	LWLockAcquire(node_lock, LW_SHARED);
+	strlcpy(reason, shared->node.problems[PROBLEM_NOT_READY], sizeof(reason));
+	LWLockRelease(node_lock);
+	return reason[0] == '\0' ? NULL : pstrdup(reason);
 }
 
 void
@@ -396,6 +408,8 @@ status_is_leader(void)
 const char *
 status_state_name(const NodeStatus *node)
 {
+	if (node->running && node->unjoined)
+		return "unjoined";
 	if (!node->running || node->detached)
 		return "detached";
 	switch (node->state)

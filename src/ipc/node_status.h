@@ -3,7 +3,7 @@
  * node_status.h
  *	  What the processes of this node know of each other.
  *
- * Progress is published in atomics: each has one writer.  The rest is a copy
+ * Progress is published in atomics, most with one writer.  The rest is a copy
  * of what the raft worker knows, for display and for error messages, under a
  * lock that is not held for longer than it takes to copy it.
  *
@@ -30,6 +30,7 @@ typedef enum WorkerKind
 	WORKER_COPY,
 	WORKER_RESOLVER,
 	WORKER_ETCD,
+	WORKER_CLUSTER,
 	N_WORKERS
 } WorkerKind;
 
@@ -39,6 +40,8 @@ enum
 	PROBLEM_QUEUE = N_WORKERS,	/* of the notification queue; notify worker */
 	PROBLEM_DISK,				/* raft worker */
 	PROBLEM_DIVERGENCE,			/* members whose state differs; raft worker */
+	PROBLEM_NOT_READY,			/* findings of the member check: critical ones, */
+	PROBLEM_MEMBER_CHECK,		/* and warnings */
 	N_PROBLEMS
 };
 
@@ -78,7 +81,7 @@ typedef struct MemberStatus
 
 typedef struct NodeStatus
 {
-	char		problems[N_PROBLEMS][256];	/* empty: none */
+	char		problems[N_PROBLEMS][512];	/* empty: none */
 	bool		undecided;		/* no majority says who of those that differ is right */
 
 	/* the raft worker publishes what follows */
@@ -89,6 +92,7 @@ typedef struct NodeStatus
 	enum raft_state state;
 	bool		learner;
 	bool		detached;		/* takes no part in consensus; see recovery.h */
+	bool		unjoined;		/* detached, and cluster_id is a token; see standing.h */
 	bool		removed;		/* for good: this node is no member any more */
 	uint64		term;
 	uint64		leader;			/* 0: none known */
@@ -117,6 +121,16 @@ typedef enum Divergence
 	DIVERGENCE_NONE,
 	DIVERGENCE_FOUND
 } Divergence;
+
+/* See cluster/standing.h.  Only a node that has JOINED serves clients. */
+typedef enum Standing
+{
+	STANDING_UNKNOWN,			/* not read from the tables yet */
+	STANDING_UNJOINED,
+	STANDING_CATCHING_UP,
+	STANDING_JOINED,
+	STANDING_RESETTING			/* store.rejoin() is about to empty the tables */
+} Standing;
 
 typedef enum Loss
 {
@@ -209,6 +223,9 @@ typedef struct SharedProgress
 
 	/* whether this node may serve, a Divergence; raft worker */
 	pg_atomic_uint32 divergence;
+
+	/* a Standing; raft worker, and store.rejoin() */
+	pg_atomic_uint32 standing;
 
 	/*
 	 * Has this node lost what it had stored?  A Loss, set by the worker that
@@ -319,6 +336,9 @@ extern void status_set_stopped(void);
 
 /* Set a problem; NULL or empty: there is none (any more). */
 extern void status_set_problem(int which, const char *problem);
+
+/* Return why clients should be routed to other members (palloc'd), or NULL. */
+extern const char *status_not_ready(void);
 
 /* Name the members that differ, as of divergence_problem(); the raft worker. */
 extern void status_set_divergence(const char *problem, bool undecided);

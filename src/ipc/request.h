@@ -72,14 +72,16 @@ typedef struct AdmitRequest
 typedef struct MemberRequest
 {
 	uint64		since_ms;		/* when it was first asked, by monotonic_ms() */
-	uint64		learner;		/* REMOVE: not 0: not by name, but this one, if
-								 * it is a learner still */
+	uint64		id;				/* REMOVE: if not 0, used instead of the name */
+	bool		only_learner;	/* REMOVE: do nothing if it is a voter */
 	char		name[STORE_NAME_SIZE];
 } MemberRequest;
 
 /* QUEUED_ADOPT: take on a new identity, as a member of another cluster. */
 typedef struct AdoptRequest
 {
+	pg_uuid_t	token;			/* refuse unless this is still the node's cluster_id */
+	bool		is_pledge;		/* record the identity, but remain unjoined */
 	pg_uuid_t	cluster_id;
 	uint64		node_id;
 	uint32		length;			/* of the encoded membership that follows */
@@ -90,7 +92,8 @@ typedef enum RecoverVerb
 {
 	RECOVER_KEEP_IDENTITY,		/* this copy is the member */
 	RECOVER_AS_NEW_CLUSTER,		/* a detached node founds another cluster */
-	RECOVER_WITHOUT_QUORUM		/* a survivor does */
+	RECOVER_WITHOUT_QUORUM,		/* a survivor does */
+	RECOVER_RESET				/* discard all data and become unjoined */
 } RecoverVerb;
 
 typedef struct RecoverRequest

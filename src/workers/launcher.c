@@ -6,8 +6,8 @@
  * The launcher is the one process the postmaster knows from the start.  It
  * connects to no database, so it can see that store.database does not exist and
  * wait for it, where a worker could only fail.  A worker that ends, for whatever
- * reason, is started again, at most once a second.  The copy worker, the resolver
- * and the etcd worker are started only when there is something for them to do.
+ * reason, is started again, at most once a second.  The resolver and the copy,
+ * etcd and cluster workers are started only when there is something for them to do.
  *
  * As it waits for nothing, it also looks whether the others get on, and which
  * sessions block them.
@@ -24,6 +24,7 @@
 #include "access/tableam.h"
 #include "access/xact.h"
 #include "cluster/lock_conflict.h"
+#include "cluster/standing.h"
 #include "catalog/pg_database.h"
 #include "common/clock.h"
 #include "ipc/member_sessions.h"
@@ -60,7 +61,8 @@ static WorkerEntry workers[] = {
 	{WORKER_NOTIFY, "store notify worker", "store_notify_main", NULL, 0},
 	{WORKER_COPY, "store copy worker", "store_copy_main", NULL, 0},
 	{WORKER_RESOLVER, "store resolver", "store_resolver_main", NULL, 0},
-	{WORKER_ETCD, "store etcd worker", "store_etcd_main", NULL, 0}
+	{WORKER_ETCD, "store etcd worker", "store_etcd_main", NULL, 0},
+	{WORKER_CLUSTER, "store cluster worker", "store_cluster_main", NULL, 0}
 };
 
 static void
@@ -136,6 +138,8 @@ is_needed(WorkerEntry *entry, uint64 now)
 		return resolver_is_wanted();
 	if (entry->kind == WORKER_ETCD)
 		return store_etcd_listen[0] != '\0';
+	if (entry->kind == WORKER_CLUSTER)
+		return standing_joins_by_itself();
 	if (entry->kind != WORKER_COPY)
 		return true;
 	if (!copy_is_wanted(&request, now,

@@ -37,6 +37,7 @@
 #include "ipc/read_index.h"
 #include "replication/event_recorder.h"
 #include "cluster/recovery.h"
+#include "cluster/standing.h"
 #include "cluster/status_report.h"
 #include "storage/log_store.h"
 #include "ipc/request.h"
@@ -78,6 +79,7 @@ static struct
 	uint64		now_ms;			/* at the start of the iteration */
 	uint64		applied_index;	/* what the core was told */
 	uint64		applied_term;	/* what proposals_sweep() was told */
+	uint64		leader_commit;	/* the first commit index received from a leader */
 	uint64		published_ms;
 	uint64		compacted_ms;
 	uint64		membership_index;	/* of the published one */
@@ -227,6 +229,8 @@ receive_message(QueuedRecord *record)
 		return;
 	}
 
+	if (worker.leader_commit == 0 && message.raft.type == RAFT_MSG_APPEND)
+		worker.leader_commit = message.raft.commit;
 	new_event(RAFT_RECEIVED);
 	worker.event.u.received.message = message.raft;
 	worker.event.u.received.n_configs = message.n_configs;
@@ -450,6 +454,7 @@ tend_members(void)
 		member_moved(this_node.id, address);
 	discovery_close_connections(worker.removed, worker.update.commit_index, worker.now_ms);
 	membership_change_tend(&worker.update);
+	standing_tend(&worker.update, worker.leader_commit);
 }
 
 /*
@@ -700,6 +705,8 @@ sleep_until_due(void)
 	if (worker.update.leader != 0 && !worker.read_refused)
 		due = earlier(due, read_index_deadline(now, store_election_timeout));
 	due = earlier(due, group_commit_apply_deadline());
+	if (standing_published() == STANDING_CATCHING_UP)
+		due = earlier(due, now + PUBLISH_MS);
 	if (worker.update.state == RAFT_LEADER)
 	{
 		due = earlier(due, group_commit_deadline(now));
@@ -818,6 +825,7 @@ open_node(void)
 	if (damage != NULL || opening->problem != NULL)
 		recovery_run_detached(opening->problem, damage);
 	pg_atomic_write_u32(&progress->divergence, DIVERGENCE_NONE);
+	pg_atomic_write_u32(&progress->standing, standing_of(&contents->state));
 
 	memcpy(&cluster, &contents->state.cluster_id, sizeof(cluster));
 	pg_atomic_write_u64(&progress->cluster, cluster);

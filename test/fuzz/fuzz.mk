@@ -13,7 +13,7 @@ FUZZ_SEED ?= 0
 JOBS ?= 2
 FUZZ_BUILD = build/fuzz
 
-FUZZ_TARGETS = message command membership jsonb object record raft etcd json http1
+FUZZ_TARGETS = message command membership initial_cluster jsonb object record raft etcd json http1
 
 # The pure layer, the core, and what stands in for the server.
 FUZZ_ETCD = etcd/buffer etcd/json_read etcd/json_write etcd/message
@@ -56,6 +56,8 @@ $(FUZZ_BUILD)/core_%.o: src/raft/%.c $(FUZZ_HEADERS)
 $(FUZZ_BUILD)/%.o: test/fuzz/%.c $(FUZZ_HEADERS)
 	@mkdir -p $(@D)
 	$(FUZZ_CLANG) $(FUZZ_CFLAGS) -fsanitize=fuzzer-no-link -c -o $@ $<
+
+$(FUZZ_BUILD)/fuzz_initial_cluster: $(FUZZ_BUILD)/common/initial_cluster.o
 
 $(FUZZ_BUILD)/fuzz_record.o: test/raft/replay.c
 

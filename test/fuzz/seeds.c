@@ -237,6 +237,7 @@ random_stored_object(StringInfo buf)
 int
 main(int argc, char **argv)
 {
+	const char *members = "a=a.example:5432, b=10.0.0.2,c=[::1]:5433";
 	int			i;
 
 	if (argc != 2 || sigsetjmp(error_caught, 0) != 0)
@@ -247,6 +248,7 @@ main(int argc, char **argv)
 	directory = argv[1];
 	pg_prng_seed(&prng, 1);
 	write_requests();
+	write_seed("initial_cluster", 0, members, strlen(members));
 
 	for (i = 0; i < SEEDS_PER_TARGET; i++)
 	{

@@ -1,0 +1,440 @@
+/*-------------------------------------------------------------------------
+ *
+ * bootstrap.c
+ *	  How an empty node founds or enters a cluster.
+ *
+ * An unjoined node (cluster/standing.h) cannot tell a first start from a lost
+ * disk.  It must neither found a second cluster, nor vote under an identity
+ * whose votes and acknowledgements it has forgotten.  No timeout is part of the
+ * arguments below: an unreachable node only causes waiting.
+ *
+ * Tokens.  A node draws a random token whenever it becomes unjoined, and so does
+ * a clone of it.  Its raft worker changes its identity only by a durable
+ * compare-and-swap on the token, so a decision based on an outdated observation
+ * has no effect.
+ *
+ * Founding.  Only the first node in store.initial_cluster founds:
+ *
+ *   1. It reads the tokens of all listed nodes.  All must be unjoined.
+ *   2. It draws a cluster id X and has every listed node, itself first, swap
+ *      the token from step 1 for X.  This is the node's pledge.  A node refuses
+ *      if its own list differs, or if it is not the node that the entry names.
+ *   3. When all have pledged, it becomes a member of X, whose initial
+ *      configuration has every listed node as a voter.
+ *
+ * Any other node with token X takes its seat when it sees a member of X.
+ *
+ * Tokens never recur, so every listed node was unjoined throughout the time
+ * between its steps 1 and 2, and all were unjoined at once when step 2 began.
+ * One round would not show that, because data can move between nodes while they
+ * are asked.  Thus no earlier cluster has a member among them.  Nor can it gain
+ * one: an admission or a seat that was offered before the pledge quotes the old
+ * token.  X commits nothing without a majority of the list, so losing the
+ * founder loses no write.  Each seat is taken at most once, because pledges
+ * precede the founding and a node that is wiped later never has token X again.
+ * The argument covers the listed nodes only, so the list must be kept current
+ * when members are added.
+ *
+ * Replacement.  Every other unjoined node enters as a learner with a new member
+ * id, after the leader has removed the member of the same name.  Both are
+ * ordinary membership changes: to Raft the former self is a member that crashed,
+ * and the remaining voters must form a quorum without it.  If they cannot, the
+ * node waits for an operator.  So that a duplicate name cannot evict a working
+ * member, the leader first connects to the member's recorded address, and must
+ * find there the very server that asks, with its identity unchanged.  It then
+ * removes by id, so a delayed request cannot remove the successor.
+ *
+ * Copyright (c) 2026, store contributors
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "admin/bootstrap.h"
+
+#include "access/xlog.h"
+#include "admin/join.h"
+#include "api/api.h"
+#include "api/row_builder.h"
+#include "catalog/pg_extension.h"
+#include "common/compat.h"
+#include "common/initial_cluster.h"
+#include "miscadmin.h"
+#include "storage/lmgr.h"
+#include "storage/log_store.h"
+#include "storage/row_policy.h"
+#include "utils/builtins.h"
+
+STORE_FUNCTION(store_raft_evict);
+STORE_FUNCTION(store_raft_pledge);
+STORE_FUNCTION(store_raft_probe);
+
+StaticAssertDecl(MAX_DECLARED_MEMBERS == RAFT_MAX_MEMBERS, "every cluster can be declared");
+
+/* The longest that one unreachable node may delay the questions to the others. */
+#define ASK_TIMEOUT_MS		5000
+
+/* Every node that can pledge supports this protocol version; the leader raises it. */
+#define FOUNDING_VERSION	2
+
+/* ------------------------------------------------------------------------
+ * Probing
+ * ------------------------------------------------------------------------
+ */
+
+static Membership *
+declared_membership(void)
+{
+	Membership *membership = palloc0(sizeof(Membership));
+	InitialCluster cluster;
+
+	(void) initial_cluster_parse(store_initial_cluster, &cluster);
+	membership->version = FOUNDING_VERSION;
+	membership->next_id = 1;
+	for (int i = 0; i < cluster.n_members; i++)
+	{
+		Member		member = {.id = membership->next_id++, .role = RAFT_VOTER};
+
+		strlcpy(member.name, cluster.members[i].name, sizeof(member.name));
+		strlcpy(member.conninfo, initial_cluster_conninfo(&cluster.members[i]),
+				sizeof(member.conninfo));
+		(void) membership_add(membership, &member);
+	}
+	return membership;
+}
+
+static char *
+own_instance(const NodeStatus *node)
+{
+	return psprintf("%s/" UINT64_FORMAT "/" UINT64_FORMAT "/" INT64_FORMAT,
+					cluster_id_text(&node->cluster_id), node->node_id,
+					GetSystemIdentifier(), PgStartTime);
+}
+
+Datum
+store_raft_probe(PG_FUNCTION_ARGS)
+{
+	NodeStatus *node;
+	MemberStatus *leader;
+	Row			row = {0};
+
+	policy_check_peer();
+	node = cluster_status();
+	leader = cluster_find(node, node->leader, NULL);
+	row_put_text(&row, own_instance(node));
+	row_put(&row, UUIDPGetDatum(&node->cluster_id), false);
+	row_put_bool(&row, node->unjoined);
+	row_put_text(&row, leader ? leader->member.conninfo : NULL);
+	return row_return(fcinfo, &row);
+}
+
+PeerRows *
+bootstrap_ask(const char *conninfo, const char *query, ErrorData **error)
+{
+	MemoryContext caller = CurrentMemoryContext;
+	PeerRows   *volatile rows = NULL;
+
+	PG_TRY();
+	{
+		rows = peer_call(conninfo, Min(store_request_timeout, ASK_TIMEOUT_MS), query, 0, NULL);
+	}
+	PG_CATCH();
+	{
+		*error = take_error(caller);
+		if ((*error)->sqlerrcode == ERRCODE_QUERY_CANCELED)
+			ReThrowError(*error);
+	}
+	PG_END_TRY();
+	return rows;
+}
+
+char *
+bootstrap_describe(const ErrorData *error)
+{
+	const char *detail = error->detail ? error->detail : "";
+
+	return psprintf("%s%s%.*s", error->message, error->detail ? ": " : "",
+					(int) strcspn(detail, "\n"), detail);
+}
+
+static Probe *
+probe_node(const char *conninfo)
+{
+	Probe	   *probe = palloc0(sizeof(Probe));
+	ErrorData  *error = NULL;
+	PeerRows   *rows = bootstrap_ask(conninfo,
+									 "SELECT instance, cluster_id, unjoined, leader"
+									 " FROM store_internal.raft_probe()", &error);
+
+	probe->conninfo = conninfo;
+	if (error != NULL)
+	{
+		probe->problem = bootstrap_describe(error);
+		return probe;
+	}
+	probe->instance = peer_text(rows, 0);
+	probe->cluster_id = peer_text(rows, 1);
+	probe->unjoined = strcmp(peer_text(rows, 2), "t") == 0;
+	probe->leader = peer_value(rows, 3);
+	return probe;
+}
+
+/* The declared members come first, in their order. */
+List *
+bootstrap_probe(const NodeStatus *node, const char *conninfo)
+{
+	Membership *declared = declared_membership();
+	List	   *probes = NIL;
+
+	if (conninfo != NULL)
+		return list_make1(probe_node(conninfo));
+	for (uint32 i = 0; i < declared->n_members; i++)
+		probes = lappend(probes, probe_node(declared->members[i].conninfo));
+	for (uint32 i = 0; i < node->n_members && node->n_members > 1; i++)
+	{
+		const Member *member = &node->members[i].member;
+
+		if (membership_find_name(declared, member->name) == NULL)
+			probes = lappend(probes, probe_node(member->conninfo));
+	}
+	if (probes == NIL)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("this node does not know any other member"),
+				 errhint("Pass the address of a member to store.rejoin().")));
+	return probes;
+}
+
+const Probe *
+bootstrap_find_leader(List *probes)
+{
+	const Probe *found = NULL;
+	StringInfoData detail;
+	ListCell   *cell;
+
+	initStringInfo(&detail);
+	foreach(cell, probes)
+	{
+		const Probe *probe = lfirst(cell);
+
+		if (probe->problem != NULL)
+			appendStringInfo(&detail, " Node \"%s\" did not respond (%s).",
+							 probe->conninfo, probe->problem);
+		else if (probe->leader == NULL)
+			appendStringInfo(&detail, " Node \"%s\" %s.", probe->conninfo,
+							 probe->unjoined ? "is empty" : "knows no leader");
+		else if (found == NULL)
+			found = probe;
+		else if (strcmp(found->cluster_id, probe->cluster_id) != 0)
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("nodes \"%s\" and \"%s\" belong to different clusters",
+							found->conninfo, probe->conninfo),
+					 errhint("Pass the address of a member of the right cluster to store.rejoin().")));
+	}
+	if (found == NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_STORE_UNAVAILABLE),
+				 errmsg("could not find a cluster with a leader"),
+				 errdetail_internal("%s", detail.data + 1),
+				 errhint("A new cluster needs all nodes of store.initial_cluster, and an existing one needs a quorum. After permanent quorum loss, call store.recover_without_quorum() on a surviving member.")));
+	return found;
+}
+
+/* ------------------------------------------------------------------------
+ * Founding
+ * ------------------------------------------------------------------------
+ */
+
+Datum
+store_raft_pledge(PG_FUNCTION_ARGS)
+{
+	char	   *name = api_text_argument(fcinfo, 0, "name");
+	Membership *declared = declared_membership();
+	bytea	   *membership = log_store_encode_membership(declared);
+	const Member *self = membership_find_name(declared, name);
+	AdoptRequest request = {
+		.token = *PG_GETARG_UUID_P(1), .cluster_id = *PG_GETARG_UUID_P(2), .is_pledge = true
+	};
+
+	policy_check_peer();
+	api_check_write("store_internal.raft_pledge()");
+	if (self == NULL ||
+		!DatumGetBool(DirectFunctionCall2(byteaeq, PointerGetDatum(membership),
+										  PG_GETARG_DATUM(3))))
+		ereport(ERROR,
+				(errcode(ERRCODE_CONFIG_FILE_ERROR),
+				 errmsg("store.initial_cluster differs on node \"%s\"", name),
+				 errdetail("Its value there is \"%s\".", store_initial_cluster),
+				 errhint("List the same members in the same order on all nodes.")));
+	if (strcmp(name, settings_node_name()) != 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_CONFIG_FILE_ERROR),
+				 errmsg("the node listed as \"%s\" in store.initial_cluster is named \"%s\"",
+						name, settings_node_name()),
+				 errhint("Correct store.node_name or store.initial_cluster.")));
+	request.node_id = self->id;
+	join_adopt(request, membership);
+	PG_RETURN_VOID();
+}
+
+/* Found the declared cluster if this node is its first member and all are unjoined. */
+static bool
+try_founding(const NodeStatus *node, List *probes)
+{
+	Membership *declared = declared_membership();
+	AdoptRequest request = {.node_id = declared->members[0].id};
+	bytea	   *membership;
+	ListCell   *cell;
+
+	foreach(cell, probes)
+	{
+		const Probe *probe = lfirst(cell);
+
+		/* Former members that are no longer listed need not answer. */
+		if (!probe->unjoined &&
+			(foreach_current_index(cell) < declared->n_members || probe->problem == NULL))
+			return false;
+	}
+	if (declared->n_members == 0 ||
+		strcmp(((Probe *) linitial(probes))->instance, own_instance(node)) != 0)
+		return false;
+
+	request.cluster_id = *DatumGetUUIDP(DirectFunctionCall1(gen_random_uuid, (Datum) 0));
+	request.token = request.cluster_id;
+	membership = log_store_encode_membership(declared);
+	for (int i = 0; i < declared->n_members; i++)
+	{
+		const Probe *probe = list_nth(probes, i);
+		const char *params[] = {
+			declared->members[i].name, probe->cluster_id, cluster_id_text(&request.cluster_id),
+			DatumGetCString(DirectFunctionCall1(byteaout, PointerGetDatum(membership)))
+		};
+
+		(void) peer_call(probe->conninfo, store_request_timeout,
+						 "SELECT store_internal.raft_pledge($1, $2, $3, $4)",
+						 lengthof(params), params);
+	}
+	join_adopt(request, membership);
+	ereport(LOG,
+			(errmsg("founded cluster %s from store.initial_cluster",
+					cluster_id_text(&request.cluster_id))));
+	return true;
+}
+
+/* Become the voter that this node has pledged to be, if that cluster was founded. */
+static bool
+try_taking_seat(const NodeStatus *node, List *probes)
+{
+	AdoptRequest request = {
+		.token = node->cluster_id, .cluster_id = node->cluster_id, .node_id = node->node_id
+	};
+	ListCell   *cell;
+
+	foreach(cell, probes)
+	{
+		const Probe *probe = lfirst(cell);
+
+		if (probe->problem == NULL && !probe->unjoined &&
+			strcmp(probe->cluster_id, cluster_id_text(&node->cluster_id)) == 0)
+		{
+			join_adopt(request, cluster_encode_members(node));
+			return true;
+		}
+	}
+	return false;
+}
+
+/* ------------------------------------------------------------------------
+ * Replacement
+ * ------------------------------------------------------------------------
+ */
+
+/* Return NULL if that instance answers at an address, else what happens there. */
+static const char *
+call_back(const char *conninfo, const char *instance)
+{
+	const Probe *probe = probe_node(conninfo);
+
+	if (probe->problem != NULL)
+		return probe->problem;
+	return strcmp(probe->instance, instance) == 0 ? NULL : "another node responds";
+}
+
+/*
+ * Succeeds only if the cluster has a quorum, can reach the caller, and has committed a
+ * membership without its name.  The caller's data is dispensable from then on.
+ */
+Datum
+store_raft_evict(PG_FUNCTION_ARGS)
+{
+	char	   *name = api_text_argument(fcinfo, 1, "name");
+	char	   *conninfo = api_text_argument(fcinfo, 2, "conninfo");
+	char	   *instance = api_text_argument(fcinfo, 3, "instance");
+	const MemberStatus *former;
+	const char *problem;
+	NodeStatus *node;
+
+	policy_check_peer();
+	api_check_write("store_internal.raft_evict()");
+	(void) api_barrier();
+	node = cluster_status();
+	if (node->state != RAFT_LEADER || node->next_id == 0 ||
+		memcmp(&node->cluster_id, PG_GETARG_UUID_P(0), sizeof(pg_uuid_t)) != 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_STORE_UNAVAILABLE),
+				 errmsg("the leader or the membership of the cluster is changing"),
+				 errhint("Try again.")));
+
+	problem = call_back(conninfo, instance);
+	if (problem != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_SQLCLIENT_UNABLE_TO_ESTABLISH_SQLCONNECTION),
+				 errmsg("the leader could not reach node \"%s\" at \"%s\": %s",
+						name, conninfo, problem),
+				 errhint("Check store.advertise, pg_hba.conf and store.grant_peer() on the joining node.")));
+
+	former = cluster_find(node, 0, name);
+	if (former == NULL)
+		PG_RETURN_VOID();
+	if (strcmp(former->member.conninfo, conninfo) != 0)
+		problem = call_back(former->member.conninfo, instance);
+	if (problem != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_DUPLICATE_OBJECT),
+				 errmsg("the cluster already has a member named \"%s\" at another address", name),
+				 errdetail("Its address is \"%s\" (%s).", former->member.conninfo, problem),
+				 errhint("To replace it, call store.remove_member(%s) on a member. Otherwise, change store.node_name on the joining node.",
+						 quote_literal_cstr(name))));
+	cluster_evict(former->member.id);
+	ereport(LOG, (errmsg("removed member \"%s\" so that it can rejoin", name)));
+	PG_RETURN_VOID();
+}
+
+void
+bootstrap_evict_self(const NodeStatus *node, const char *name, const Probe *contact)
+{
+	const char *params[] = {contact->cluster_id, name, settings_advertise(), own_instance(node)};
+
+	/* Leave time for a callback that fails, in order to learn why. */
+	(void) peer_call(contact->leader, Max(store_request_timeout, 2 * ASK_TIMEOUT_MS),
+					 "SELECT store_internal.raft_evict($1, $2, $3, $4)", lengthof(params), params);
+}
+
+/* Unlike an advisory lock, this one cannot be taken by users. */
+void
+bootstrap_lock(void)
+{
+	LockDatabaseObject(ExtensionRelationId, InvalidOid, 0, ExclusiveLock);
+}
+
+void
+bootstrap_enter(const NodeStatus *node, const char *conninfo)
+{
+	List	   *probes = bootstrap_probe(node, conninfo);
+	const Probe *contact;
+
+	if (try_taking_seat(node, probes) || (conninfo == NULL && try_founding(node, probes)))
+		return;
+	contact = bootstrap_find_leader(probes);
+	bootstrap_evict_self(node, settings_node_name(), contact);
+	join_as_learner(contact->leader, &node->cluster_id);
+}

@@ -1,0 +1,53 @@
+/*-------------------------------------------------------------------------
+ *
+ * bootstrap.h
+ *	  How an empty node founds or enters a cluster.
+ *
+ * Copyright (c) 2026, store contributors
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef STORE_BOOTSTRAP_H
+#define STORE_BOOTSTRAP_H
+
+#include "common/store.h"
+#include "ipc/node_status.h"
+#include "nodes/pg_list.h"
+#include "transport/peer_query.h"
+
+/* What a node says about itself.  All but conninfo and problem are unset if it did not answer. */
+typedef struct Probe
+{
+	const char *conninfo;
+	const char *problem;		/* why it did not answer, or NULL */
+	const char *instance;		/* distinguishes it even from its clones */
+	const char *cluster_id;		/* the token, if it is unjoined */
+	bool		unjoined;
+	const char *leader;			/* address of its leader, or NULL */
+} Probe;
+
+/* Run a query on a node that may be down.  On any failure, return NULL and set *error. */
+extern PeerRows *bootstrap_ask(const char *conninfo, const char *query, ErrorData **error);
+
+/* Return message and detail of an error as one line. */
+extern char *bootstrap_describe(const ErrorData *error);
+
+/* Let no other process change the identity of this node until the transaction ends. */
+extern void bootstrap_lock(void);
+
+/* Probe conninfo or, if that is NULL, the declared and the last known members. */
+extern List *bootstrap_probe(const NodeStatus *node, const char *conninfo);
+
+/* Return a probe that names the leader.  RS503 if there is none; ERROR if clusters compete. */
+extern const Probe *bootstrap_find_leader(List *probes);
+
+/* Have the member of this name, if there is one, removed as this node's former self. */
+extern void bootstrap_evict_self(const NodeStatus *node, const char *name, const Probe *contact);
+
+/* Try once to give an unjoined node an identity.  RS503 and connection errors may pass. */
+extern void bootstrap_enter(const NodeStatus *node, const char *conninfo);
+
+/* Do the work of store.rejoin(); conninfo may be NULL. */
+extern void rejoin(const char *conninfo);
+
+#endif							/* STORE_BOOTSTRAP_H */

@@ -1,0 +1,86 @@
+/*-------------------------------------------------------------------------
+ *
+ * cluster_worker.c
+ *	  The cluster worker, which does unattended what an operator would call.
+ *
+ * The launcher starts it on demand.  It waits for other servers, which the raft
+ * worker must not do.  For that reason it also does not lock the extension as the
+ * other workers do: they would queue up behind a DROP EXTENSION that waits for it.
+ *
+ * Copyright (c) 2026, store contributors
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "admin/bootstrap.h"
+
+#include "access/xact.h"
+#include "admin/join.h"
+#include "cluster/standing.h"
+#include "ipc/worker.h"
+#include "storage/ipc.h"
+#include "utils/memutils.h"
+
+/* The pause between attempts to join grows by the first, up to the second. */
+#define RETRY_STEP_MS	100
+#define MAX_RETRY_MS	2000
+
+extern PGDLLEXPORT void store_cluster_main(Datum arg);
+
+/* Show an error in store.status, and log it unless it is the same as last time. */
+static void
+report_waiting(const ErrorData *error)
+{
+	const NodeStatus *before = status_copy();
+
+	status_set_problem(WORKER_CLUSTER, bootstrap_describe(error));
+	if (strcmp(before->problems[WORKER_CLUSTER], status_copy()->problems[WORKER_CLUSTER]) != 0)
+		ereport(LOG,
+				(errmsg("waiting to join the cluster: %s", error->message),
+				 error->detail ? errdetail_internal("%s", error->detail) : 0,
+				 error->hint ? errhint("%s", error->hint) : 0));
+}
+
+static void
+try_joining(MemoryContext context)
+{
+	PG_TRY();
+	{
+		const NodeStatus *node;
+
+		worker_begin("joining the declared cluster");
+		bootstrap_lock();
+		worker_check();
+		node = cluster_await_running();
+		if (node->unjoined)
+			bootstrap_enter(node, NULL);
+		worker_commit();
+		status_set_problem(WORKER_CLUSTER, NULL);
+	}
+	PG_CATCH();
+	{
+		report_waiting(take_error(context));
+		AbortCurrentTransaction();
+	}
+	PG_END_TRY();
+	MemoryContextSwitchTo(TopMemoryContext);
+	MemoryContextReset(context);
+}
+
+void
+store_cluster_main(Datum arg)
+{
+	MemoryContext context = AllocSetContextCreate(TopMemoryContext, "store cluster worker",
+												  ALLOCSET_DEFAULT_SIZES);
+	long		pause_ms = 0;
+
+	worker_connect(WORKER_CLUSTER, "local");
+	worker_enter_epoch();
+	while (standing_joins_by_itself())
+	{
+		try_joining(context);
+		pause_ms = Min(pause_ms + RETRY_STEP_MS, MAX_RETRY_MS);
+		worker_sleep(pause_ms);
+		worker_check();
+	}
+	proc_exit(0);
+}
