@@ -22,6 +22,7 @@
 #include "ipc/raft_queue.h"
 #include "api/hooks.h"
 #include "ipc/listeners.h"
+#include "ipc/member_sessions.h"
 #include "miscadmin.h"
 #include "storage/tid_cache.h"
 #include "ipc/range_counts.h"
@@ -119,6 +120,7 @@ _PG_init(void)
 	listen_hook_init();
 	socket_passing_init();
 	reserved_connections_init();
+	member_sessions_init();
 	end_session_init();
 	repeated_call_init();
 	launcher_register();

@@ -22,6 +22,7 @@
 #include "access/xact.h"
 #include "common/compat.h"
 #include "transport/socket_passing.h"
+#include "ipc/member_sessions.h"
 #include "ipc/raft_queue.h"
 #include "replication/message_check.h"
 #include "miscadmin.h"
@@ -64,8 +65,15 @@ refuse_message(const Refusal *refusal)
 
 	if (refusal->reason == STAT_REFUSED_FOREIGN)
 		check_database();
-	if (!stats_count_refusal(refusal->reason))
-		log_min_messages = PANIC;
+
+	/* The error is the sender's, and routine while this node joins. */
+	if (stats_count_refusal(refusal->reason))
+		ereport(LOG,
+				(errcode(refusal->sqlstate),
+				 errmsg("refused a message: %s", refusal->message),
+				 refusal->hint != NULL ? errhint("%s", refusal->hint) : 0,
+				 errhidestmt(true)));
+	log_min_messages = PANIC;
 	ereport(ERROR,
 			(log_min_messages = log_level,
 			 errcode(refusal->sqlstate),
@@ -130,12 +138,19 @@ store_raft_stream(PG_FUNCTION_ARGS)
 		ereport(FATAL,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("this node takes part in no cluster now")));
-	if (call->atomic || is_encrypted() || !WaitEventSetCanReportClosed())
+	if (call->atomic)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("this session cannot be handed to the raft worker"),
-				 errdetail("It is encrypted, or in a transaction."),
+				 errdetail("It is in a transaction."),
 				 errhint("Send each message by store_internal.raft_receive().")));
+
+	/* A normal return tells the peer to send each message as a parameter of raft_receive(). */
+	if (is_encrypted() || !WaitEventSetCanReportClosed())
+	{
+		member_session_hide_parameters();
+		PG_RETURN_VOID();
+	}
 
 	ForgetPortalSnapshots();
 	CommitTransactionCommand();

@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * member_sessions.h
- *	  The sessions that other members have opened on this server.
+ *	  The sessions that other members and store-etcd have opened on this server.
  *
  * They stay as long as both servers run, so whatever waits for the end of all
  * sessions would wait for ever.
@@ -12,6 +12,15 @@
 #define STORE_MEMBER_SESSIONS_H
 
 #include "common/store.h"
+
+/* Install the hook that shields these sessions from server-wide timeouts and defaults. */
+extern void member_sessions_init(void);
+
+/* Keep the parameters of this session's later statements out of the server log. */
+extern void member_session_hide_parameters(void);
+
+/* Has a shutdown been requested?  A smart shutdown does not signal background workers. */
+extern bool server_is_stopping(void);
 
 /* End the sessions of members in this database. */
 extern void member_sessions_end(Oid database);

@@ -60,8 +60,20 @@ typedef enum EtcdCode
 #define ETCD_MARKER_PART	253
 #define ETCD_PART_HEAD		5
 
-/* A role argument with this prefix carries an authentication token instead of a name. */
-#define ETCD_TOKEN_PREFIX	"token:"
+/* A role argument with one of these prefixes carries credentials instead of a role name. */
+#define ETCD_TOKEN_PREFIX			"token:"
+#define ETCD_ACCEPTED_TOKEN_PREFIX	"valid:"	/* accepted earlier on the same stream */
+#define ETCD_CERTIFICATE_PREFIX		"cert:"
+
+/* The name of the program, and the application_name of its sessions. */
+#define ETCD_PROGRAM	"store-etcd"
+
+/*
+ * With --supervised, the program's standard input is a SOCK_SEQPACKET socket.  Each packet from
+ * the etcd worker holds all reloadable options, each terminated by a NUL.  Each packet from the
+ * program is a NUL-terminated description of its configuration problem, empty if it has none.
+ */
+#define ETCD_CONTROL_PACKET_BYTES	16384
 
 /* Upper bound of the configurable request size, and etcd's allowance for gRPC overhead. */
 #define ETCD_REQUEST_BYTES_LIMIT	(10 * 1024 * 1024)
@@ -86,7 +98,9 @@ enum
 
 	PB_RANGE_KEY = 1,
 	PB_RANGE_END = 2,
+	PB_RANGE_REVISION = 4,
 	PB_RANGE_SERIALIZABLE = 7,
+	PB_RANGE_KEYS_ONLY = 8,
 
 	PB_TXN_COMPARE = 1,
 	PB_TXN_SUCCESS = 2,
@@ -109,6 +123,13 @@ enum
 	PB_STATUS_DB_SIZE_IN_USE = 9,
 	PB_STATUS_IS_LEARNER = 10,
 	PB_STATUS_STORAGE_VERSION = 11,
+
+	/* Endpoint/Report adds these to a StatusResponse; see etcd_api/serving.c. */
+	PB_REPORT_REFUSAL = 20,
+	PB_REPORT_STALL = 21,
+	PB_REPORT_PROGRESS = 22,
+	PB_REPORT_NOT_READY = 23,
+	PB_REPORT_ELECTION_TIMEOUT_MS = 24,
 
 	PB_ALARM_RESPONSE_ALARMS = 2,
 

@@ -305,7 +305,7 @@ StoreCluster::stop_writer($writers[1]);
 for my $node ($cluster->nodes)
 {
 	my $log = substr(slurp_file($node->logfile), $log_before{ $node->name });
-	my $lines = () = $log =~ /ERROR:  (?:malformed message|message \d+ of member)/g;
+	my $lines = () = $log =~ /refused a message: (?:malformed message|message \d+ of member)/g;
 
 	my $name = $node->name;
 
@@ -313,7 +313,7 @@ for my $node ($cluster->nodes)
 		"$name: no election, no worker ended, no problem")
 	  or diag(state_of($node) . " and not $before{$name}");
 	cmp_ok($lines, '<', $ROUNDS, "$name: refusals are in the log $lines times");
-	unlike($log, qr/ERROR:  m.*\n.*STATEMENT/, $node->name . ': and never with the message');
+	unlike($log, qr/refused a m.*\n.*STATEMENT/, $node->name . ': and never with the message');
 }
 is($cluster->missing_writes($_, @acknowledged), '', $_->name . ' has all that was acknowledged')
   for $cluster->nodes;
