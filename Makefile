@@ -51,8 +51,9 @@ endif
 # The program that serves clients of etcd: no part of the library, and without any
 # of the server's headers.
 ETCD_OBJS = $(patsubst %.c,%.o,$(sort $(wildcard src/etcd/*.c)))
-ETCD_CFLAGS = -std=gnu11 -D_GNU_SOURCE -Wall -Wextra $(WERROR) -O2 -g -fPIE $(COPT)
-ETCD_LIBS = -lnghttp2 -lssl -lcrypto
+ETCD_CFLAGS = -std=gnu11 -D_GNU_SOURCE -Wall -Wextra $(WERROR) -O2 -g -fPIE $(COPT) \
+	-DSTORE_RELEASE='"$(RELEASE)"'
+ETCD_LIBS = -lnghttp2 -lssl -lcrypto -lz
 
 EXTRA_CLEAN = $(OBJS:.o=.d) $(ETCD_OBJS) $(ETCD_OBJS:.o=.d) store-etcd
 
@@ -78,6 +79,8 @@ src/raft/%.bc: src/raft/%.c
 
 src/etcd/%.o: src/etcd/%.c
 	$(CC) $(ETCD_CFLAGS) -I$(srcdir)/src -I$(libpq_includedir) -MMD -MP -c -o $@ $<
+
+src/etcd/options.o: $(srcdir)/store.control
 
 store-etcd: $(ETCD_OBJS)
 	$(CC) -pie -o $@ $^ $(libpq) $(ETCD_LIBS)

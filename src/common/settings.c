@@ -31,6 +31,7 @@ char	   *store_peer_options = NULL;
 int			store_heartbeat_interval = 100;
 int			store_election_timeout = 1000;
 bool		store_leader_lease = false;
+bool		store_etcd_client_cert_auth = false;
 int			store_request_timeout = 5000;
 int			store_read_consistency = READ_LINEARIZABLE;
 int			store_max_object_size = 1536;
@@ -207,7 +208,7 @@ static const struct
 	"Such as \"https://a.example:2379\", separated by commas; empty: those of store.etcd_listen.",
 	&store_etcd_advertise, "", PGC_SIGHUP, 0, NULL},
 	{"store.etcd_listen", "Addresses at which clients of etcd are served, each with its port.",
-	"Such as \"127.0.0.1:2379\"; empty: nowhere.",
+	"Such as \"http://127.0.0.1:2379,https://10.0.0.1:2379\". An address without a scheme uses TLS if ssl is on. Empty disables the endpoint.",
 	&store_etcd_listen, "", PGC_SIGHUP, 0, NULL},
 	{"store.etcd_anonymous_role", "Role with whose rights clients of etcd without credentials are served.",
 	"Empty: none, so they are refused.",
@@ -223,6 +224,13 @@ static const struct
 void
 settings_define(void)
 {
+	DefineCustomBoolVariable("store.etcd_client_cert_auth",
+							 "Requires etcd clients to present a certificate, like etcd's --client-cert-auth.",
+							 "The certificate must be signed by a CA in store.etcd_client_ca.",
+							 &store_etcd_client_cert_auth,
+							 false,
+							 PGC_SIGHUP, 0,
+							 NULL, NULL, NULL);
 	DefineCustomBoolVariable("store.leader_lease",
 							 "Lets a leader answer linearizable reads without asking the others.",
 							 "Relies on the clocks of all members to run neither faster nor slower than true time by more than an eighth, also while a machine is suspended.",

@@ -95,6 +95,7 @@ extern char *store_etcd_listen;
 extern char *store_etcd_advertise;
 extern char *store_etcd_role;
 extern char *store_etcd_client_ca;
+extern bool store_etcd_client_cert_auth;
 extern char *store_etcd_anonymous_role;
 
 extern void settings_define(void);

@@ -7,15 +7,19 @@
  */
 #include "etcd/call.h"
 
+#include <ctype.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
 #include "etcd/connection.h"
+#include "etcd/gzip.h"
 #include "etcd/lock.h"
 #include "etcd/loop.h"
 #include "etcd/metrics.h"
 #include "etcd/service.h"
+#include "etcd/tls.h"
 #include "etcd/watch.h"
 
 /* A flag that says "compressed", and a length of four bytes. */
@@ -24,14 +28,19 @@
 /* As much of an answer is turned into JSON at a time. */
 #define TEXT_PIECE			(32 * 1024)
 
+/* What follows each message of a JSON stream. */
+#define STREAM_TAIL			"}\n"
+
 /* About what a call takes, here and in nghttp2. */
 #define CALL_SIZE			2048
 
-/* A role of 63 bytes and two numbers, in hexadecimal digits. */
-#define MAX_TOKEN			256
+#define MAX_TOKEN			1024
+#define MAX_PARAMETERS		512
 
-/* What requests of one connection may keep in memory. */
-#define MAX_RECEIVED		(64 * 1024 * 1024)
+/* Decompression costs far more than sending, so unauthenticated clients share this rate. */
+#define INFLATED_PER_SECOND	((size_t) 32 * 1024 * 1024)
+
+#define ERROR_MESSAGE_SIZE	"grpc: received message larger than max"
 
 /* An answer on its way: a head, then a message, which is its own, or a result's. */
 struct Answer
@@ -102,7 +111,12 @@ set_path(Call *call, const char *value, size_t length)
 
 	/* what is longer than all there are is none of them */
 	if (path_length < sizeof(call->path))
-		memcpy(call->path, value, path_length);
+		snprintf(call->path, sizeof(call->path), "%.*s", (int) path_length, value);
+	if (strncmp(call->path, "/v3beta/", strlen("/v3beta/")) == 0)
+		memmove(call->path + strlen("/v3"), call->path + strlen("/v3beta"),
+				sizeof(call->path) - strlen("/v3beta"));
+	if (question != NULL && call->parameters == NULL && length - path_length <= MAX_PARAMETERS)
+		call->parameters = strndup(question, length - path_length);
 }
 
 /* Note a token, which counts more than a certificate.  The member says what it is worth. */
@@ -140,11 +154,13 @@ call_header(Call *call, const char *name, size_t name_length, const char *value,
 		call->format = FORMAT_GRPC;
 	else if (IS_NAME("grpc-timeout"))
 		set_timeout(call, value, value_length);
-	else if (IS_NAME("authorization") || IS_NAME("token"))
+	else if (IS_NAME("authorization") || IS_NAME("token") || IS_NAME("grpc-metadata-token"))
 		set_token(call, value, value_length);
 	else if (IS_NAME("origin"))
 		call->is_from_page = true;
-	else if (IS_NAME("hasleader"))
+	else if (IS_NAME("grpc-encoding"))
+		call->is_gzip = BEGINS_WITH("gzip");
+	else if (IS_NAME("hasleader") || IS_NAME("grpc-metadata-hasleader"))
 		call->needs_leader = BEGINS_WITH("true");
 }
 
@@ -173,19 +189,34 @@ call_begin(Call *call)
 			call_end(call, ETCD_PERMISSION_DENIED, "no calls from web pages");
 		}
 	}
-	if (call->method != NULL)
-		metrics_call_begins(call->method);
-	if (call->needs_leader && !member.has_leader && !call->is_ended)
+	if (call->method == NULL)
+		return;
+	metrics_call_begins(call->method);
+	if (call->method->kind == METHOD_HEALTH)
+		return;
+	if (call->connection->ssl == NULL && tls_requires_certificate())
+		call_end(call, ETCD_UNAUTHENTICATED, "a client certificate is required; connect with TLS");
+	else if (!member.is_serving)
+		call_end(call, ETCD_UNAVAILABLE, ERROR_STOPPED);
+	else if (call->needs_leader && !member.has_leader)
 		call_end(call, ETCD_UNAVAILABLE, ERROR_NO_LEADER);
 }
 
 /* ----------------------------------------------------------------- requests */
 
+/* Drop input, and give back the memory that is then no longer accounted for. */
 static void
-count_received(Call *call, ptrdiff_t change)
+consume_input(Call *call, size_t length)
 {
-	call->connection->n_received += (size_t) change;
-	connection_keep(call->connection, change);
+	Buffer		rest = {0};
+
+	connection_count_received(call->connection, -(ptrdiff_t) length);
+	buffer_consume(&call->input, length);
+	if (call->input.length >= call->input.capacity / 4)
+		return;
+	buffer_append(&rest, call->input.data, call->input.length);
+	buffer_free(&call->input);
+	call->input = rest;
 }
 
 static bool
@@ -203,8 +234,37 @@ has_many_answers(const Call *call)
 static void
 hand_on(Call *call, const uint8_t *message, size_t length)
 {
+	connection_count_received(call->connection, (ptrdiff_t) length - (ptrdiff_t) call->n_held);
+	call->n_held = length;
 	call->has_message = true;
 	service_message(call, message, length);
+}
+
+static void
+hand_on_compressed(Call *call, const uint8_t *data, size_t length)
+{
+	static int64_t second;
+	static size_t n_inflated;	/* in that second, for unauthenticated clients */
+	bool		is_trusted = connection_is_authenticated(call->connection);
+	size_t		limit = MAX_REQUEST_SIZE;
+	Buffer		message = {0};
+
+	if (second != loop_now() / 1000)
+		n_inflated = 0;
+	second = loop_now() / 1000;
+	if (!connection_has_room(call->connection, limit) ||
+		(!is_trusted && n_inflated > INFLATED_PER_SECOND))
+		limit = SMALL_REQUEST_SIZE;
+
+	if (gzip_inflate(data, length, limit, &message))
+		hand_on(call, message.data, message.length);
+	else if (message.length <= limit)
+		call_end(call, ETCD_INTERNAL, "grpc: failed to decompress the received message");
+	else
+		call_end(call, ETCD_RESOURCE_EXHAUSTED,
+				 limit == MAX_REQUEST_SIZE ? ERROR_MESSAGE_SIZE : ERROR_TOO_MANY_REQUESTS);
+	n_inflated += is_trusted ? 0 : message.length;
+	buffer_free(&message);
 }
 
 /* Hand on the next message of a gRPC client, if it is whole. */
@@ -217,16 +277,20 @@ next_grpc_message(Call *call)
 	if (call->input.length < GRPC_HEAD)
 		return false;
 	length = (size_t) head[1] << 24 | (size_t) head[2] << 16 | (size_t) head[3] << 8 | head[4];
-	if (head[0] != 0)
-		call_end(call, ETCD_UNIMPLEMENTED, "grpc: compressed messages are not supported");
-	else if (length > MAX_MESSAGE_SIZE)
-		call_end(call, ETCD_RESOURCE_EXHAUSTED, "grpc: received message larger than max");
+	if (call->has_message && !has_many_requests(call))
+		call_end(call, ETCD_INTERNAL, "grpc: the method accepts only one request");
+	else if (head[0] != 0 && !call->is_gzip)
+		call_end(call, ETCD_UNIMPLEMENTED, "grpc: only gzip compression is supported");
+	else if (length > MAX_REQUEST_SIZE)
+		call_end(call, ETCD_RESOURCE_EXHAUSTED, ERROR_MESSAGE_SIZE);
 	if (call->is_ended || call->input.length < GRPC_HEAD + length ||
 		(!has_many_requests(call) && !call->has_all_input))
 		return false;
-	hand_on(call, head + GRPC_HEAD, length);
-	count_received(call, -(ptrdiff_t) (GRPC_HEAD + length));
-	buffer_consume(&call->input, GRPC_HEAD + length);
+	if (head[0] != 0)
+		hand_on_compressed(call, head + GRPC_HEAD, length);
+	else
+		hand_on(call, head + GRPC_HEAD, length);
+	consume_input(call, GRPC_HEAD + length);
 	return true;
 }
 
@@ -234,10 +298,15 @@ next_grpc_message(Call *call)
 static bool
 next_json_message(Call *call)
 {
-	size_t		length = call->input.length;
+	size_t		length = 0;
 	Buffer		message = {0};
 	const char *error;
 
+	while (length < call->input.length && isspace(call->input.data[length]))
+		length++;
+	if (length > 0)
+		consume_input(call, length);
+	length = call->input.length;
 	if (has_many_requests(call))
 		length = json_scan(&call->scan, call->input.data, call->input.length);
 	if (has_many_requests(call) ? length == 0 : !call->has_all_input || call->has_message)
@@ -247,8 +316,7 @@ next_json_message(Call *call)
 	else
 		call_end(call, ETCD_INVALID_ARGUMENT, error);
 	buffer_free(&message);
-	count_received(call, -(ptrdiff_t) length);
-	buffer_consume(&call->input, length);
+	consume_input(call, length);
 	memset(&call->scan, 0, sizeof(call->scan));
 	return true;
 }
@@ -273,21 +341,21 @@ void
 call_receive(Call *call, const void *data, size_t length)
 {
 	/* JSON has four characters for three bytes, and names */
-	size_t		limit = call->format == FORMAT_GRPC ? MAX_MESSAGE_SIZE + GRPC_HEAD :
-		MAX_MESSAGE_SIZE * 2;
+	size_t		limit = call->format == FORMAT_GRPC ? MAX_REQUEST_SIZE + GRPC_HEAD :
+		MAX_REQUEST_SIZE * 2;
 
 	if (call->is_ended || call->method == NULL)
 		return;
-	if (call->connection->n_received + length > MAX_RECEIVED)
+	if (!connection_has_room(call->connection, length))
 	{
 		call_end(call, ETCD_RESOURCE_EXHAUSTED, ERROR_TOO_MANY_REQUESTS);
 		return;
 	}
 	buffer_append(&call->input, data, length);
-	count_received(call, (ptrdiff_t) length);
+	connection_count_received(call->connection, (ptrdiff_t) length);
 	call_continue(call);
 	if (call->input.length > limit)
-		call_end(call, ETCD_RESOURCE_EXHAUSTED, "grpc: received message larger than max");
+		call_end(call, ETCD_RESOURCE_EXHAUSTED, ERROR_MESSAGE_SIZE);
 }
 
 void
@@ -460,6 +528,9 @@ call_end(Call *call, EtcdCode status, const char *error)
 	call->error = error == NULL ? NULL : strdup(error);
 	if (call->method != NULL)
 		metrics_call_ends(call->method, status, loop_now() - call->begun_at);
+	if (call->query != NULL)
+		query_forget(call->query);
+	call->query = NULL;
 	if (call->lock != NULL)
 		lock_leave(call->lock);
 	if (call->watch != NULL)
@@ -467,6 +538,12 @@ call_end(Call *call, EtcdCode status, const char *error)
 	call->watch = NULL;
 	if (call->format == FORMAT_JSON && error != NULL)
 		add_json_error(call);
+	if (call->content_type == NULL)
+	{
+		/* A drain has interrupted a page, or a request whose headers are incomplete. */
+		call->content_type = "text/plain";
+		call->http_status = status_http(status);
+	}
 	wake(call);
 }
 
@@ -531,11 +608,37 @@ write_text(Call *call)
 	if (!json_write(call->writer, &call->text, TEXT_PIECE))
 	{
 		if (has_many_answers(call))
-			buffer_append_string(&call->text, "}\n");
+			buffer_append_string(&call->text, STREAM_TAIL);
 		free(call->writer);
 		call->writer = NULL;
 		drop_answer(call);
 	}
+}
+
+size_t
+call_next_message_length(Call *call)
+{
+	JsonWriter	trial;
+	Buffer		piece = {0};
+	size_t		length;
+
+	if (call->format != FORMAT_JSON || call->method == NULL || !has_many_answers(call) ||
+		call->first_answer == NULL)
+		return 0;
+	write_text(call);
+	if (call->writer == NULL)
+		return call->text.length;
+
+	/* Convert a long message twice, so that its text never has to be in memory as a whole. */
+	trial = *call->writer;
+	length = call->text.length + strlen(STREAM_TAIL);
+	for (bool has_more = true; has_more; piece.length = 0)
+	{
+		has_more = json_write(&trial, &piece, TEXT_PIECE);
+		length += piece.length;
+	}
+	buffer_free(&piece);
+	return length;
 }
 
 size_t
@@ -556,9 +659,16 @@ call_take(Call *call, uint8_t *to, size_t size)
 		}
 		if (call->text.length == 0)
 			write_text(call);
-		length = call->text.length < size - taken ? call->text.length : size - taken;
-		memcpy(to + taken, call->text.data, length);
-		buffer_consume(&call->text, length);
+		length = call->text.length - call->text_taken;
+		if (length > size - taken)
+			length = size - taken;
+		memcpy(to + taken, call->text.data + call->text_taken, length);
+		call->text_taken += length;
+		if (call->text_taken == call->text.length)
+		{
+			buffer_free(&call->text);
+			call->text_taken = 0;
+		}
 		taken += length;
 	}
 	return taken;
@@ -576,7 +686,7 @@ call_close(Call *call)
 	if (!call->is_ended && call->method != NULL)
 		metrics_call_ends(call->method, ETCD_CANCELED, loop_now() - call->begun_at);
 	service_close(call);
-	count_received(call, -(ptrdiff_t) call->input.length);
+	connection_count_received(call->connection, -(ptrdiff_t) (call->input.length + call->n_held));
 	connection_keep(call->connection, -(ptrdiff_t) call->gathered.length - CALL_SIZE);
 	while (call->first_answer != NULL)
 		drop_answer(call);
@@ -591,6 +701,7 @@ call_close(Call *call)
 	buffer_free(&call->text);
 	free(call->writer);
 	free(call->error);
+	free(call->parameters);
 	free(call->token);
 	free(call);
 }

@@ -22,8 +22,14 @@
 #include "etcd/session.h"
 #include "etcd/status.h"
 
-/* etcd's limit of a request, 1.5 MiB, with what goes around it. */
+/* etcd's default limit of a message, 1.5 MiB, with what goes around it. */
 #define MAX_MESSAGE_SIZE	(2 * 1024 * 1024)
+
+/* The largest request that any configuration allows; the server enforces the actual limit. */
+#define MAX_REQUEST_SIZE	((size_t) ETCD_REQUEST_BYTES_LIMIT + ETCD_GRPC_OVERHEAD_BYTES)
+
+/* Requests up to this size are exempt from the limits on unauthenticated clients. */
+#define SMALL_REQUEST_SIZE	((size_t) 16 * 1024)
 
 /* The time within which etcd answers or gives up. */
 #define REQUEST_TIMEOUT_MS	7000
@@ -46,7 +52,9 @@ typedef struct Call
 
 	/* the request */
 	char		path[256];		/* up to the first '?' */
+	char	   *parameters;		/* from that '?' on, or NULL */
 	bool		is_get;
+	bool		is_gzip;		/* the encoding of compressed messages */
 	bool		needs_leader;	/* metadata "hasleader" */
 	bool		is_from_page;	/* a browser sends it for a web page */
 	CallFormat	format;
@@ -57,6 +65,7 @@ typedef struct Call
 	int64_t		deadline;		/* as loop_now() counts; the client's, or our own */
 	size_t		head_size;		/* bytes of its fields */
 	Buffer		input;			/* not yet a whole message */
+	size_t		n_held;			/* size of the last request, which may still be queued */
 	bool		has_all_input;
 	bool		has_message;	/* the service got one */
 	bool		has_told_end;	/* and that there are no more */
@@ -73,6 +82,7 @@ typedef struct Call
 	size_t		unsent;			/* bytes of these */
 	JsonWriter *writer;			/* of the first answer, in JSON */
 	Buffer		text;			/* JSON that is not yet taken */
+	size_t		text_taken;		/* except for so many bytes at its start */
 	bool		has_answered;
 	bool		is_ended;		/* no more answers */
 	EtcdCode	status;			/* gRPC's, when it is ended */
@@ -101,6 +111,12 @@ extern void call_receive_end(Call *call);
 
 /* Take up to so many bytes of the answer's body; 0: there is nothing (yet, or ever). */
 extern size_t call_take(Call *call, uint8_t *to, size_t size);
+
+/*
+ * Return the length of the next message of a JSON stream; 0 if there is none yet, or if the call
+ * is no JSON stream.  All earlier messages must have been taken completely.
+ */
+extern size_t call_next_message_length(Call *call);
 
 /* Say whether all of the answer's body has been taken. */
 extern bool call_is_finished(const Call *call);

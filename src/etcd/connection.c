@@ -8,7 +8,6 @@
 #include "etcd/connection.h"
 
 #include <errno.h>
-#include <netdb.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <openssl/err.h>
@@ -21,6 +20,7 @@
 #include <unistd.h>
 
 #include "etcd/metrics.h"
+#include "etcd/tls.h"
 
 #define MAX_CONNECTIONS		20000
 #define OTHER_DESCRIPTORS	100
@@ -29,10 +29,15 @@
 #define CONNECTION_SIZE		(16 * 1024)
 #define TLS_SIZE			(24 * 1024)
 
-#define MAX_LISTENERS		16
+/* A draining connection has this long to finish its calls, and as long again to read the rest. */
+#define DRAIN_MS			1000
+#define DRAIN_CHECK_MS		50
 
-/* New connections of a turn: others are served in between. */
-#define ACCEPTS_AT_ONCE		32
+/* Certificates verified again per DRAIN_CHECK_MS after a reload. */
+#define REVIEWS_AT_ONCE		64
+
+/* What the requests of one connection may keep in memory. */
+#define MAX_RECEIVED		((size_t) 128 * 1024 * 1024)
 
 /*
  * What is read, and what is made and sent, of one connection in a turn; less if many have
@@ -56,18 +61,13 @@
 /* The first bytes of HTTP/2; no method of HTTP/1.1 begins so. */
 #define HTTP2_GREETING		"PRI"
 
-typedef struct Listener
-{
-	Source		source;
-	SSL_CTX    *tls;
-} Listener;
-
-static Listener listeners[MAX_LISTENERS];
-static int	n_listeners;
 static Connection *connections;
 static int	n_connections;
 static Connection *marked;
 
+static bool has_pending_work;	/* a connection is draining or awaits its review */
+
+static size_t n_unauthenticated;	/* n_received of all unauthenticated connections */
 static size_t n_kept;
 static size_t max_kept = (size_t) 1024 * 1024 * 1024;
 static uint64_t refusals[REFUSAL_COUNT];
@@ -118,9 +118,36 @@ connection_keep(Connection *connection, ptrdiff_t change)
 	n_kept += (size_t) change;
 }
 
+bool
+connection_is_authenticated(const Connection *connection)
+{
+	return connection->owner != 0 || connection->role != NULL;
+}
+
+void
+connection_count_received(Connection *connection, ptrdiff_t change)
+{
+	connection->n_received += (size_t) change;
+	if (!connection_is_authenticated(connection))
+		n_unauthenticated += (size_t) change;
+	connection_keep(connection, change);
+}
+
+bool
+connection_has_room(const Connection *connection, size_t length)
+{
+	size_t		total = connection->n_received + length;
+
+	return total <= MAX_RECEIVED &&
+		(connection_is_authenticated(connection) || total <= SMALL_REQUEST_SIZE ||
+		 n_unauthenticated + length <= max_kept / 4);
+}
+
 void
 connection_accept(Connection *connection, const char *credentials)
 {
+	if (!connection_is_authenticated(connection))
+		n_unauthenticated -= connection->n_received;
 	connection->owner = hash_role(credentials);
 }
 
@@ -402,30 +429,6 @@ receive(Connection *connection, const uint8_t *data, size_t length)
 	return is_good;
 }
 
-/*
- * Note the role that a verified certificate is for: its common name.  False if that has a
- * NUL, behind which the authority may have read on.
- */
-static bool
-read_certificate(Connection *connection)
-{
-	X509	   *certificate = SSL_get_peer_certificate(connection->ssl);
-	X509_NAME  *subject;
-	int			length;
-
-	if (certificate == NULL)
-		return true;
-	subject = X509_get_subject_name(certificate);
-	length = X509_NAME_get_text_by_NID(subject, NID_commonName, NULL, 0);
-	if (length > 0)
-	{
-		connection->role = allocate((size_t) length + 1);
-		X509_NAME_get_text_by_NID(subject, NID_commonName, connection->role, length + 1);
-	}
-	X509_free(certificate);
-	return length <= 0 || strlen(connection->role) == (size_t) length;
-}
-
 /* Go on with the TLS handshake; false if it failed. */
 static bool
 shake_hands(Connection *connection)
@@ -438,7 +441,8 @@ shake_hands(Connection *connection)
 	if (result == 1)
 	{
 		connection->is_shaking_hands = false;
-		return read_certificate(connection);
+		return tls_still_accepts(connection->ssl) &&
+			tls_read_identity(connection->ssl, &connection->role);
 	}
 	error = SSL_get_error(connection->ssl, result);
 	loop_watch(&connection->source, connection->source.fd,
@@ -525,7 +529,7 @@ check_connections(void)
 	}
 }
 
-/* ---------------------------------------------------------------- listeners */
+/* ----------------------------------------------------- opening and draining */
 
 /* Hash the address of a client; of IPv6 the network, which is one customer's. */
 static uint8_t
@@ -536,12 +540,14 @@ hash_address(const struct sockaddr_storage *address)
 	return hash_data(&((const struct sockaddr_in *) address)->sin_addr, sizeof(struct in_addr));
 }
 
-static void
-open_connection(int fd, const struct sockaddr_storage *address, SSL_CTX *tls)
+void
+connection_open(int fd, const struct sockaddr_storage *address, int listener, SSL_CTX *tls)
 {
 	Connection *connection;
 	int			one = 1;
 
+	if (n_connections >= max_connections())
+		make_room();
 	setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof(one));
 	setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &one, sizeof(one));
 	connection = allocate(sizeof(Connection));
@@ -549,6 +555,7 @@ open_connection(int fd, const struct sockaddr_storage *address, SSL_CTX *tls)
 	connection->source.on_ready = on_connection_ready;
 	connection->active_at = loop_now();
 	connection->address = hash_address(address);
+	connection->listener = listener;
 	if (tls != NULL)
 	{
 		connection->ssl = SSL_new(tls);
@@ -564,126 +571,93 @@ open_connection(int fd, const struct sockaddr_storage *address, SSL_CTX *tls)
 	loop_watch(&connection->source, fd, EPOLLIN);
 }
 
+/* Ask the client to send its next requests elsewhere. */
 static void
-on_listener_ready(Source *source, uint32_t events)
+begin_drain(Connection *connection)
 {
-	Listener   *listener = (Listener *) source;
-
-	(void) events;
-	for (int i = 0; i < ACCEPTS_AT_ONCE; i++)
-	{
-		struct sockaddr_storage address = {0};
-		socklen_t	length = sizeof(address);
-		int			fd = accept4(source->fd, (struct sockaddr *) &address, &length,
-								 SOCK_NONBLOCK | SOCK_CLOEXEC);
-
-		if (fd < 0)
-			return;
-		if (n_connections >= max_connections())
-			make_room();
-		open_connection(fd, &address, listener->tls);
-	}
+	if (connection->drain != DRAIN_NONE)
+		return;
+	connection->drain = DRAIN_ANNOUNCED;
+	connection->drain_step_at = loop_now() + DRAIN_MS;
+	has_pending_work = true;
+	if (connection->protocol != NULL)
+		connection->protocol->shut_down(connection, false);
 }
 
-/* Split "ADDRESS:PORT", "[ADDRESS]:PORT" or ":PORT". */
-static struct addrinfo *
-resolve(const char *address)
+static void
+continue_drain(Connection *connection)
 {
-	struct addrinfo hints = {.ai_flags = AI_PASSIVE,.ai_socktype = SOCK_STREAM};
-	struct addrinfo *result;
-	char		host[256];
-	const char *port = strrchr(address, ':');
-	size_t		length = port == NULL ? 0 : (size_t) (port - address);
-	int			error;
-
-	if (port == NULL || length >= sizeof(host))
+	if (connection->drain == DRAIN_CALLS_ENDED || connection->protocol == NULL)
 	{
-		log_line("\"%s\" is not ADDRESS:PORT", address);
-		exit(EXIT_FAILURE);
+		connection_close(connection);
+		return;
 	}
-	if (length >= 2 && address[0] == '[' && port[-1] == ']')
-		snprintf(host, sizeof(host), "%.*s", (int) length - 2, address + 1);
-	else
-		snprintf(host, sizeof(host), "%.*s", (int) length, address);
-	error = getaddrinfo(host[0] == '\0' ? NULL : host, port + 1, &hints, &result);
-	if (error != 0)
-	{
-		log_line("could not resolve \"%s\": %s", address, gai_strerror(error));
-		exit(EXIT_FAILURE);
-	}
-	return result;
+	connection->drain = DRAIN_CALLS_ENDED;
+	connection->drain_step_at = loop_now() + DRAIN_MS;
+	for (Call *call = connection->calls; call != NULL; call = call->next)
+		call_end(call, ETCD_UNAVAILABLE, ERROR_STOPPED);
+	connection->protocol->shut_down(connection, true);
 }
 
-static bool
-is_loopback(const struct sockaddr *address)
+static void
+review_and_drain(void)
 {
-	if (address->sa_family == AF_INET)
-		return ntohl(((const struct sockaddr_in *) address)->sin_addr.s_addr) >> 24 == 127;
-	return address->sa_family == AF_INET6 &&
-		IN6_IS_ADDR_LOOPBACK(&((const struct sockaddr_in6 *) address)->sin6_addr);
-}
-
-void
-connection_listen(const char *address, SSL_CTX *tls, bool allows_strangers)
-{
-	struct addrinfo *resolved = resolve(address);
-	static bool has_check;
-
-	for (struct addrinfo *info = resolved; info != NULL; info = info->ai_next)
-	{
-		int			fd = socket(info->ai_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-		int			one = 1;
-
-		if (tls == NULL && !allows_strangers && !is_loopback(info->ai_addr))
-		{
-			log_line("will not listen at %s without TLS: give --cert and --key, or --insecure",
-					 address);
-			exit(EXIT_FAILURE);
-		}
-		setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &one, sizeof(one));
-		if (info->ai_family == AF_INET6)
-			setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &one, sizeof(one));
-		if (fd < 0 || n_listeners == MAX_LISTENERS ||
-			bind(fd, info->ai_addr, info->ai_addrlen) != 0 || listen(fd, SOMAXCONN) != 0)
-		{
-			log_line("could not listen at %s: %s", address, strerror(errno));
-			exit(EXIT_FAILURE);
-		}
-		listeners[n_listeners].source.fd = -1;
-		listeners[n_listeners].source.on_ready = on_listener_ready;
-		listeners[n_listeners].tls = tls;
-		loop_watch(&listeners[n_listeners++].source, fd, EPOLLIN);
-	}
-	freeaddrinfo(resolved);
-	log_line("listening at %s%s", address, tls == NULL ? "" : " with TLS");
-	if (!has_check)
-	{
-		loop_every(CHECK_INTERVAL_MS, check_connections);
-		loop_at_end_of_turn(flush_marked);
-	}
-	has_check = true;
-}
-
-void
-connection_shut_down_all(bool is_last)
-{
+	int			n_reviews = 0;
 	Connection *next;
 
-	while (n_listeners > 0)
-	{
-		int			fd = listeners[--n_listeners].source.fd;
-
-		loop_forget(&listeners[n_listeners].source);
-		close(fd);
-	}
+	if (!has_pending_work)
+		return;
+	has_pending_work = false;
 	for (Connection *connection = connections; connection != NULL; connection = next)
 	{
 		next = connection->next;
-		for (Call *call = is_last ? connection->calls : NULL; call != NULL; call = call->next)
-			call_end(call, ETCD_UNAVAILABLE, ERROR_STOPPED);
-		if (connection->protocol == NULL)
-			connection_close(connection);
-		else
-			connection->protocol->shut_down(connection, is_last);
+		if (connection->needs_review && n_reviews++ < REVIEWS_AT_ONCE)
+		{
+			connection->needs_review = false;
+			if (!tls_still_accepts(connection->ssl))
+				begin_drain(connection);
+		}
+		has_pending_work |= connection->needs_review || connection->drain != DRAIN_NONE;
+		if (connection->drain != DRAIN_NONE && loop_now() >= connection->drain_step_at)
+			continue_drain(connection);
 	}
+}
+
+void
+connection_drain_listener(int listener)
+{
+	for (Connection *connection = connections; connection != NULL; connection = connection->next)
+		if (connection->listener == listener)
+			begin_drain(connection);
+}
+
+void
+connection_review_all(void)
+{
+	for (Connection *connection = connections; connection != NULL; connection = connection->next)
+	{
+		if (connection->ssl != NULL)
+			connection->needs_review = !connection->is_shaking_hands;
+		else if (tls_requires_certificate() && connection_is_authenticated(connection))
+			begin_drain(connection);
+	}
+	has_pending_work = true;
+}
+
+void
+connection_leader_lost(void)
+{
+	for (Connection *connection = connections; connection != NULL; connection = connection->next)
+		for (Call *call = connection->calls; call != NULL; call = call->next)
+			if (call->needs_leader && call->method != NULL &&
+				call->method->streaming != STREAMS_NOTHING)
+				call_end(call, ETCD_UNAVAILABLE, ERROR_NO_LEADER);
+}
+
+void
+connection_init(void)
+{
+	loop_every(CHECK_INTERVAL_MS, check_connections);
+	loop_every(DRAIN_CHECK_MS, review_and_drain);
+	loop_at_end_of_turn(flush_marked);
 }

@@ -14,6 +14,7 @@
 #define STORE_ETCD_CONNECTION_H
 
 #include <openssl/ssl.h>
+#include <sys/socket.h>
 
 #include "etcd/buffer.h"
 #include "etcd/call.h"
@@ -48,7 +49,7 @@ typedef struct Protocol
 	/* A call has something new to say. */
 	void		(*wake) (Call *call);
 
-	/* The program ends soon, or now: then all calls have been ended. */
+	/* The connection ends soon, or now: then all calls have been ended. */
 	void		(*shut_down) (Connection *connection, bool is_last);
 
 	void		(*close) (Connection *connection);
@@ -56,6 +57,13 @@ typedef struct Protocol
 
 extern const Protocol http1_protocol;
 extern const Protocol http2_protocol;
+
+typedef enum DrainStep
+{
+	DRAIN_NONE,
+	DRAIN_ANNOUNCED,			/* calls in progress can still finish */
+	DRAIN_CALLS_ENDED			/* the client can read the last responses */
+} DrainStep;
 
 struct Connection
 {
@@ -80,14 +88,17 @@ struct Connection
 	Connection *next_marked;
 	int64_t		patient_until;	/* may wait until then for more to say */
 	bool		is_closing;
+	int			listener;		/* id of the address at which it was accepted */
+	bool		needs_review;	/* TLS was reloaded since its certificate was verified */
+	DrainStep	drain;
+	int64_t		drain_step_at;	/* when the next step is due */
 };
 
-/*
- * Listen at "ADDRESS:PORT"; with a TLS context, only TLS is spoken there.  Without
- * one, an address that others can reach is refused unless that is allowed.  What is
- * wrong is logged, and ends the program.
- */
-extern void connection_listen(const char *address, SSL_CTX *tls, bool allows_strangers);
+extern void connection_init(void);
+
+/* Take over an accepted socket.  "tls" is NULL for plaintext. */
+extern void connection_open(int fd, const struct sockaddr_storage *address, int listener,
+							SSL_CTX *tls);
 
 /* Have the connection asked for output at the end of this turn. */
 extern void connection_mark(Connection *connection);
@@ -101,6 +112,16 @@ extern void connection_limit_memory(size_t bytes);
 /* Note that so many bytes more, or less, are kept for it. */
 extern void connection_keep(Connection *connection, ptrdiff_t change);
 
+/* The same for bytes of requests. */
+extern void connection_count_received(Connection *connection, ptrdiff_t change);
+
+/*
+ * Can it keep this many more bytes of requests?  Unauthenticated connections share a quarter of
+ * the memory limit, but each always has room for a login.
+ */
+extern bool connection_has_room(const Connection *connection, size_t length);
+extern bool connection_is_authenticated(const Connection *connection);
+
 /* Note that the member accepted the credentials of a call: it is no stranger any more. */
 extern void connection_accept(Connection *connection, const char *credentials);
 
@@ -113,8 +134,15 @@ extern uint64_t refusal_count(Refusal reason);
 /* Close it now; it is freed at the end of the turn. */
 extern void connection_close(Connection *connection);
 
-/* Stop listening, and tell all clients that the program ends soon, then that it does. */
-extern void connection_shut_down_all(bool is_last);
+/* Gracefully close the connections of one listener, within two seconds. */
+extern void connection_drain_listener(int listener);
+
+/* After a TLS reload, drain the connections whose clients are no longer trusted. */
+extern void connection_review_all(void);
+
+/* End the streams whose clients require a leader. */
+extern void connection_leader_lost(void);
+
 extern int	connection_count(void);
 
 #endif							/* STORE_ETCD_CONNECTION_H */

@@ -4,7 +4,8 @@
  *	  HTTP/1.1, for the JSON gateway and pages.
  *
  * One request at a time: what a client sends behind it waits.  An answer whose end
- * is not known when it begins is sent in chunks.
+ * is not known when it begins is sent in chunks.  Each message of a JSON stream is one
+ * chunk, because clients such as etcd3gw parse chunk by chunk.
  *
  *-------------------------------------------------------------------------
  */
@@ -47,6 +48,7 @@ typedef struct Http1
 	bool		keeps_alive;
 	bool		wants_continue;
 	bool		sends_chunks;
+	size_t		chunk_left;		/* bytes missing from the chunk that is being sent */
 	bool		is_bad;			/* what the client sent is no HTTP */
 } Http1;
 
@@ -113,7 +115,8 @@ read_header(Http1 *http, char *line)
 	else if (strcasecmp(line, "expect") == 0)
 		http->wants_continue = strcasecmp(value, "100-continue") == 0;
 	else if (strcasecmp(line, "grpc-timeout") == 0 || strcasecmp(line, "hasleader") == 0 ||
-			 strcasecmp(line, "authorization") == 0 || strcasecmp(line, "origin") == 0)
+			 strcasecmp(line, "authorization") == 0 || strcasecmp(line, "origin") == 0 ||
+			 strncasecmp(line, "grpc-metadata-", strlen("grpc-metadata-")) == 0)
 	{
 		for (char *c = line; *c != '\0'; c++)
 			*c |= *c >= 'A' && *c <= 'Z' ? 0x20 : 0;
@@ -218,7 +221,7 @@ read_chunk_line(Http1 *http, size_t length)
 	}
 	end = read_size(line, 16, &http->n_left);
 	if (end == NULL || memchr("\r\n; \t", *end, 5) == NULL ||
-		http->n_left > MAX_MESSAGE_SIZE * 2)
+		http->n_left > MAX_REQUEST_SIZE * 2)
 		return false;
 	http->phase = http->n_left == 0 ? PHASE_TRAILER : PHASE_CHUNK;
 	buffer_consume(&http->input, length);
@@ -315,7 +318,7 @@ write_head(Http1 *http, Buffer *to, size_t length)
 		http->sends_chunks = true;
 	}
 	/* the rest of a request that was refused is not read */
-	if (http->phase != PHASE_ANSWER && call->is_ended)
+	if ((http->phase != PHASE_ANSWER && call->is_ended) || call->connection->drain != DRAIN_NONE)
 		http->keeps_alive = false;
 	buffer_append_string(to, http->keeps_alive ? "\r\n" : "Connection: close\r\n\r\n");
 	call->has_head = true;
@@ -327,19 +330,24 @@ write_piece(Http1 *http, Buffer *to)
 {
 	static uint8_t piece[PIECE];
 	Call	   *call = http->call;
-	size_t		length = call_take(call, piece, sizeof(piece));
+	bool		starts_chunk = http->chunk_left == 0;
+	size_t		chunk = starts_chunk ? call_next_message_length(call) : http->chunk_left;
+	size_t		length = call_take(call, piece, chunk > 0 && chunk < PIECE ? chunk : PIECE);
 	bool		is_first = !call->has_head;
 
+	if (chunk == 0)
+		chunk = length;
+	http->chunk_left = chunk - length;
 	if (is_first)
 		write_head(http, to, length);
 	else if (length == 0 && !call_is_finished(call))
 		return false;
 	if (length > 0 && !http->is_head)
 	{
-		if (http->sends_chunks)
-			buffer_printf(to, "%zx\r\n", length);
+		if (http->sends_chunks && starts_chunk)
+			buffer_printf(to, "%zx\r\n", chunk);
 		buffer_append(to, piece, length);
-		if (http->sends_chunks)
+		if (http->sends_chunks && http->chunk_left == 0)
 			buffer_append_string(to, "\r\n");
 	}
 	if (http->sends_chunks && call_is_finished(call) && !http->is_head)

@@ -17,7 +17,7 @@
 #include "etcd/connection.h"
 
 #define MAX_STREAMS			10000	/* of one connection */
-#define STREAM_WINDOW		(2 * MAX_MESSAGE_SIZE)	/* no request waits for more of it */
+#define STREAM_WINDOW		(2 * MAX_REQUEST_SIZE)	/* no request waits for more of it */
 #define CONNECTION_WINDOW	(64 * 1024 * 1024)
 #define MAX_HEAD			(64 * 1024)	/* of a call, its fields decompressed */
 #define RESETS_AT_ONCE		100000

@@ -195,20 +195,47 @@ has_range(const uint8_t *txn, size_t length, int depth)
 }
 
 static Sharing
-classify_txn(const uint8_t *request, size_t length)
-{
-	return has_range(request, length, MAX_DEPTH) ? SHARES_NOTHING : SHARES_COMMIT;
-}
-
-static Sharing
 classify_range(const uint8_t *request, size_t length)
 {
 	ProtobufField fields[PB_RANGE_SERIALIZABLE + 1];
 
 	protobuf_read(request, length, fields, COUNT(fields));
-	if (fields[PB_RANGE_END].length > 0)
-		return SHARES_NOTHING;
-	return fields[PB_RANGE_SERIALIZABLE].value != 0 ? SHARES_SNAPSHOT : SHARES_BARRIER;
+	if (fields[PB_RANGE_SERIALIZABLE].value == 0)
+		return fields[PB_RANGE_END].length > 0 ? SHARES_NOTHING : SHARES_BARRIER;
+
+	/* The member may have to catch up to a given revision. */
+	return fields[PB_RANGE_END].length > 0 || fields[PB_RANGE_REVISION].value != 0 ?
+		SHARES_NOTHING_LOCAL : SHARES_SNAPSHOT;
+}
+
+/* Are all operations of a transaction serializable reads? */
+static bool
+is_serializable(const uint8_t *txn, size_t length)
+{
+	ProtobufReader reader = protobuf_reader(txn, length);
+	ProtobufField part;
+
+	while (protobuf_next(&reader, &part))
+	{
+		ProtobufField op[PB_OP_RANGE + 1];
+		ProtobufField range[PB_RANGE_SERIALIZABLE + 1];
+
+		if (part.number == PB_TXN_COMPARE)
+			continue;
+		protobuf_read(part.data, part.length, op, COUNT(op));
+		protobuf_read(op[PB_OP_RANGE].data, op[PB_OP_RANGE].length, range, COUNT(range));
+		if (range[PB_RANGE_SERIALIZABLE].value == 0)
+			return false;
+	}
+	return true;
+}
+
+static Sharing
+classify_txn(const uint8_t *request, size_t length)
+{
+	if (is_serializable(request, length))
+		return SHARES_NOTHING_LOCAL;
+	return has_range(request, length, MAX_DEPTH) ? SHARES_NOTHING : SHARES_COMMIT;
 }
 
 /* A row of the method table.  Further arguments initialize other members of Method. */
@@ -223,7 +250,7 @@ classify_range(const uint8_t *request, size_t length)
 static const Method methods[] = {
 	RPC(KV, Range, "kv/range", range_request, range_response, .classify = classify_range),
 	RPC(KV, RangeStream, NULL, range_request, range_stream_response,
-		.streaming = STREAMS_RESPONSES, .wraps = "KV/Range"),
+		.streaming = STREAMS_RESPONSES, .wraps = "KV/Range", .classify = classify_range),
 	RPC(KV, Put, "kv/put", put_request, put_response, WRITES),
 	RPC(KV, DeleteRange, "kv/deleterange", delete_range_request, delete_range_response, WRITES),
 	RPC(KV, Txn, "kv/txn", txn_request, txn_response, .classify = classify_txn),
@@ -242,10 +269,12 @@ static const Method methods[] = {
 	RPC(Lease, LeaseLeases, "lease/leases", nothing, lease_leases_response,
 		.other_path = "kv/lease/leases"),
 
-	RPC(Cluster, MemberList, "cluster/member/list", member_list_request, members_response),
+	RPC(Cluster, MemberList, "cluster/member/list", member_list_request, members_response,
+		.sharing = SHARES_NOTHING_LOCAL),
 
 	RPC(Maintenance, Alarm, "maintenance/alarm", alarm_request, alarm_response),
-	RPC(Maintenance, Status, "maintenance/status", nothing, status_response),
+	RPC(Maintenance, Status, "maintenance/status", nothing, status_response,
+		.sharing = SHARES_SNAPSHOT),
 	RPC(Maintenance, Defragment, "maintenance/defragment", nothing, only_header),
 	RPC(Maintenance, Hash, "maintenance/hash", nothing, hash_response),
 	RPC(Maintenance, HashKV, "maintenance/hashkv", hash_kv_request, hash_kv_response),
@@ -267,6 +296,10 @@ static const Method methods[] = {
 	ELECTION(Observe, "election/observe", leader_request, leader_response,
 			 .kind = METHOD_OBSERVE, .streaming = STREAMS_RESPONSES),
 	ELECTION(Resign, "election/resign", resign_request, only_header, .kind = METHOD_RESIGN, WRITES),
+
+	RPC_IN("grpc.health.v1", Health, Check, NULL, nothing, nothing, .kind = METHOD_HEALTH),
+	RPC_IN("grpc.health.v1", Health, Watch, NULL, nothing, nothing, .kind = METHOD_HEALTH,
+		   .streaming = STREAMS_RESPONSES),
 };
 
 Sharing

@@ -54,6 +54,7 @@ typedef enum MethodKind
 	METHOD_FORWARD,				/* the server, which sends one response per request */
 	METHOD_LOGIN,				/* login.c */
 	METHOD_WATCH,				/* watch.c */
+	METHOD_HEALTH,				/* probe.c */
 	METHOD_LOCK,				/* this and the rest: lock.c */
 	METHOD_UNLOCK,
 	METHOD_CAMPAIGN,

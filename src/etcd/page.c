@@ -10,6 +10,7 @@
 #include "etcd/connection.h"
 #include "etcd/loop.h"
 #include "etcd/metrics.h"
+#include "etcd/probe.h"
 #include "etcd/service.h"
 #include "protocol/protobuf.h"
 
@@ -22,53 +23,10 @@ end_with_string(Call *call, int http_status, const char *type, const char *text)
 	call_end_with_page(call, http_status, type, text, strlen(text));
 }
 
-/* ------------------------------------------------------------------- health */
+/* ------------------------------------------------------------------ metrics */
 
 /* The member is not asked more often than this: any client may ask. */
-#define HEALTH_MS	1000
-
-static int64_t healthy_until;
-
-/* Tell a probe whether the member could answer a linearizable read. */
-static void
-tell_health(Call *call, bool is_healthy)
-{
-	if (strcmp(call->path, "/health") != 0)
-		end_with_string(call, is_healthy ? 200 : 503, TEXT,
-						is_healthy ? "ok\n" : "[-]linearizable_read failed\n");
-	else if (is_healthy)
-		end_with_string(call, 200, TEXT, "{\"health\":\"true\",\"reason\":\"\"}");
-	else
-		end_with_string(call, 503, TEXT, member.has_leader ?
-						"{\"health\":\"false\",\"reason\":\"RANGE ERROR\"}" :
-						"{\"health\":\"false\",\"reason\":\"RAFT NO LEADER\"}");
-}
-
-static void
-on_health(void *context, PGresult *result)
-{
-	Call	   *call = context;
-	bool		is_healthy = service_read_revision(result) > 0;
-
-	call->query = NULL;
-	PQclear(result);
-	if (is_healthy)
-		healthy_until = loop_now() + HEALTH_MS;
-	tell_health(call, is_healthy);
-}
-
-static void
-serve_health(Call *call)
-{
-	static const uint8_t any_key[] = {10, 6, 'h', 'e', 'a', 'l', 't', 'h'};
-
-	if (loop_now() < healthy_until)
-		tell_health(call, true);
-	else
-		service_ask_page(call, SHARES_BARRIER, "KV/Range", any_key, sizeof(any_key), on_health);
-}
-
-/* ------------------------------------------------------------------ metrics */
+#define METRICS_MS	1000
 
 static Buffer member_metrics;	/* text of the member's own */
 static int64_t metrics_until;	/* it need not be asked again until then */
@@ -99,9 +57,9 @@ on_metrics(void *context, PGresult *result)
 	/* nothing of it is shown when the member does not answer */
 	member_metrics.length = 0;
 	while (protobuf_next(&reader, &field))
-		if (field.number == 2)
+		if (field.number == PB_METRICS_TEXT)
 			buffer_append(&member_metrics, field.data, field.length);
-	metrics_until = loop_now() + HEALTH_MS;
+	metrics_until = loop_now() + METRICS_MS;
 	PQclear(result);
 	tell_metrics(call);
 }
@@ -140,10 +98,6 @@ service_page(Call *call)
 		serve_version(call);
 	else if (strcmp(call->path, "/metrics") == 0)
 		serve_metrics(call);
-	else if (strcmp(call->path, "/health") == 0 || strcmp(call->path, "/readyz") == 0)
-		serve_health(call);
-	else if (strcmp(call->path, "/livez") == 0)
-		end_with_string(call, 200, TEXT, "ok\n");
-	else
+	else if (!probe_http(call))
 		end_with_string(call, 404, TEXT, "404 page not found\n");
 }

@@ -18,25 +18,19 @@
 #include "etcd/lock.h"
 #include "etcd/login.h"
 #include "etcd/loop.h"
-#include "etcd/metrics.h"
+#include "etcd/probe.h"
 #include "etcd/watch.h"
 #include "protocol/protobuf.h"
 
-#define STATUS_INTERVAL_MS	1000
-
-/* So long without a leader ends streams that need one; an election is shorter. */
-#define LEADER_PATIENCE_MS	3000
+/* In addition to --sessions, since some are kept idle for status requests and reads. */
+#define EXTRA_SESSIONS		2
 
 /* Answers of one connection that its client has not read; more calls are refused. */
 #define MAX_UNSENT			(256 * 1024 * 1024)
 
 #define SQLSTATE_LENGTH		5
 
-MemberStatus member = {.version = ETCD_VERSION};
-
 static SessionPool *pool;
-static bool is_asking_status;
-static int64_t leader_seen_at;
 
 /* -------------------------------------------------------------- the member */
 
@@ -83,71 +77,49 @@ service_read_revision(const PGresult *result)
 	return revision;
 }
 
+/* How PostgreSQL errors look to clients, by SQLSTATE prefix.  The first match counts. */
+static const struct
+{
+	const char *state;
+	EtcdCode	code;
+	const char *text;			/* NULL: the server's message */
+}			error_classes[] = {
+	{"RS5", ETCD_UNAVAILABLE, ERROR_TIMED_OUT}, /* no quorum, or outcome unknown */
+	{"08", ETCD_UNAVAILABLE, ERROR_TIMED_OUT},	/* connection failure */
+	{"57", ETCD_UNAVAILABLE, ERROR_TIMED_OUT},	/* canceled, or shutting down */
+	{"55P03", ETCD_UNAVAILABLE, ERROR_TIMED_OUT},	/* lock timeout */
+	{"53300", ETCD_UNAVAILABLE, NULL},	/* too many connections */
+	{"55000", ETCD_UNAVAILABLE, NULL},	/* not a member */
+	{"42501", ETCD_PERMISSION_DENIED, ERROR_PERMISSION_DENIED},
+	{"", ETCD_INTERNAL, NULL}
+};
+
 EtcdCode
 service_error(const PGresult *result, const char **text)
 {
 	const char *state = PQresultErrorField(result, PG_DIAG_SQLSTATE);
 	const char *message = PQresultErrorField(result, PG_DIAG_MESSAGE_PRIMARY);
+	int			i = 0;
 
 	if (status_of(result) == ETCD_MARKER_ERROR && PQgetlength(result, 0, 0) > SQLSTATE_LENGTH)
 	{
 		state = PQgetvalue(result, 0, 0) + 1;
 		message = state + SQLSTATE_LENGTH;
 	}
-	*text = ERROR_TIMED_OUT;
-	if (state == NULL || strncmp(state, "RS503", SQLSTATE_LENGTH) == 0 ||
-		strncmp(state, "08", 2) == 0 || strncmp(state, "57P", 3) == 0)
-		return ETCD_UNAVAILABLE;
-	*text = ERROR_PERMISSION_DENIED;
-	if (strncmp(state, "42501", SQLSTATE_LENGTH) == 0)
-		return ETCD_PERMISSION_DENIED;
-	*text = message;
-	return strncmp(state, "RS500", SQLSTATE_LENGTH) == 0 ? ETCD_UNKNOWN : ETCD_INTERNAL;
-}
-
-/* Read a StatusResponse. */
-static void
-read_status(const uint8_t *answer, size_t length)
-{
-	ProtobufField status[5];
-	ProtobufField header[5];
-
-	protobuf_read(answer, length, status, 5);
-	protobuf_read(status[1].data, status[1].length, header, 5);
-	snprintf(member.version, sizeof(member.version), "%.*s", (int) status[2].length,
-			 (const char *) status[2].data);
-	if (status[4].value != 0)
-	{
-		leader_seen_at = loop_now();
-		member.has_leader = true;
-	}
-	member.cluster_id = header[1].value;
-	member.member_id = header[2].value;
-	member.raft_term = header[4].value;
-	member.is_known = true;
-}
-
-static void
-on_status(void *context, PGresult *result)
-{
-	size_t		length;
-	const uint8_t *answer = service_answer(result, &length);
-
-	(void) context;
-	is_asking_status = false;
-	if (answer != NULL)
-	{
-		service_read_revision(result);
-		read_status(answer, length);
-	}
-	PQclear(result);
+	if (state == NULL)
+		state = "08006";
+	while (strncmp(state, error_classes[i].state, strlen(error_classes[i].state)) != 0)
+		i++;
+	if (error_classes[i].code == ETCD_UNAVAILABLE)
+		member_poll();
+	*text = error_classes[i].text != NULL ? error_classes[i].text : message;
+	return error_classes[i].code;
 }
 
 Query *
 service_ask_revision(QueryDone done, void *context)
 {
-	return session_call(pool, SHARES_SNAPSHOT, NULL, "Maintenance/Status", NULL, 0,
-						loop_now() + STATUS_INTERVAL_MS, done, context);
+	return service_query(SHARES_SNAPSHOT, NULL, "Maintenance/Status", NULL, 0, done, context);
 }
 
 void
@@ -158,43 +130,10 @@ service_ask_page(Call *call, Sharing sharing, const char *method, const void *re
 							   done, call);
 }
 
-/* Tell the member how the program is doing; it answers with its own status. */
-static void
-report(void)
-{
-	Buffer		numbers = {0};
-
-	metrics_report(&numbers);
-	session_call(pool, SHARES_SNAPSHOT, NULL, "Endpoint/Report", numbers.data, numbers.length,
-				 loop_now() + STATUS_INTERVAL_MS, on_status, NULL);
-	buffer_free(&numbers);
-}
-
-/* Ask for the state of the member, and end streams that need a leader if it has none. */
-static void
-check_member(void)
-{
-	bool		had_leader = member.has_leader;
-
-	member.has_leader = member.is_known && loop_now() - leader_seen_at < LEADER_PATIENCE_MS;
-	if (had_leader && !member.has_leader)
-	{
-		log_line("the member has no leader");
-		watch_leader_lost();
-	}
-	if (!is_asking_status)
-	{
-		is_asking_status = true;
-		report();
-	}
-}
-
 void
 service_init(const char *conninfo, int n_sessions)
 {
-	pool = session_pool(conninfo, n_sessions);
-	loop_every(STATUS_INTERVAL_MS, check_member);
-	check_member();
+	pool = session_pool(conninfo, n_sessions + EXTRA_SESSIONS);
 }
 
 /* -------------------------------------------------------------------- calls */
@@ -311,6 +250,8 @@ service_message(Call *call, const uint8_t *message, size_t length)
 		watch_message(call, message, length);
 	else if (method->kind == METHOD_LOGIN)
 		login_begin(call, message, length);
+	else if (method->kind == METHOD_HEALTH)
+		probe_grpc(call, message, length);
 	else
 		lock_message(call, message, length);
 }

@@ -9,20 +9,7 @@
 #define STORE_ETCD_SERVICE_H
 
 #include "etcd/call.h"
-
-/* What is known about the member, which is asked every second. */
-typedef struct MemberStatus
-{
-	bool		is_known;		/* since the program started */
-	bool		has_leader;		/* false, too, when the member does not answer */
-	uint64_t	cluster_id;
-	uint64_t	member_id;
-	uint64_t	raft_term;
-	int64_t		revision;		/* the highest that any answer had */
-	char		version[32];	/* "3.6.0" */
-} MemberStatus;
-
-extern MemberStatus member;
+#include "etcd/member.h"
 
 /* Connect to the member. */
 extern void service_init(const char *conninfo, int n_sessions);

@@ -42,6 +42,7 @@
 #define MAX_SHARED_BYTES	(1024 * 1024)
 static const int max_shared[N_SHARINGS] = {
 	[SHARES_NOTHING] = 1,
+	[SHARES_NOTHING_LOCAL] = 1,
 	[SHARES_COMMIT] = 100,
 	[SHARES_BARRIER] = 256,
 	[SHARES_LEADER] = 256,
@@ -120,6 +121,7 @@ struct SessionPool
 	Queue		queues[N_SHARINGS];	/* what waits, by what it can share */
 	int			turn;			/* the queue that was served last */
 	int			n_waiting;
+	bool		is_mixed;		/* it serves SHARES_SNAPSHOT calls besides slower ones */
 	struct
 	{
 		int			n_queries;
@@ -249,6 +251,7 @@ session_call(SessionPool *pool, Sharing sharing, const char *role, const char *m
 {
 	Query	   *query = allocate(sizeof(Query));
 
+	pool->is_mixed |= sharing == SHARES_SNAPSHOT;
 	query->statement = STATEMENT_CALLS;
 	query->sharing = sharing;
 	query->line = line_of(role);
@@ -432,8 +435,9 @@ session_continue_connecting(Session *session)
 static void
 session_connect(Session *session)
 {
-	const char *keywords[] = {"dbname", "fallback_application_name", NULL};
-	const char *values[] = {session->pool->conninfo, "store-etcd", NULL};
+	/* The server recognizes these sessions by name; see ipc/member_sessions.c. */
+	const char *keywords[] = {"dbname", "application_name", NULL};
+	const char *values[] = {session->pool->conninfo, ETCD_PROGRAM, NULL};
 
 	session->connection = PQconnectStartParams(keywords, values, 1);
 	if (session->connection == NULL || PQstatus(session->connection) == CONNECTION_BAD)
@@ -571,29 +575,37 @@ take_queries(SessionPool *pool, Queue *queue, int max, int *n_taken)
 }
 
 /*
- * Say whether the first call of a queue may have a session.  Of those that may take long, some
- * sessions are left for the others.  Short reads wait until there are as many as are under way:
- * so they share sessions, and questions to the other members, and few wait for a slow one.
+ * Say whether the first call of a queue may have an idle session.
+ *
+ * No class may starve another: it gets a second session only if that leaves one for each class
+ * that has none, and the last session is for calls that never wait.  Short reads wait until
+ * there are as many as are under way: so they share sessions, and questions to the other
+ * members, and few wait for a slow one.
  */
 static bool
 may_go(const SessionPool *pool, Sharing sharing)
 {
-	int			n_sessions = 0;
-	int			n_calls = 0;
+	int			n_calls[N_SHARINGS] = {0};
+	int			n_ready = 0;
+	int			n_idle = 0;
+	int			n_unserved = 0;
 
 	for (int i = 0; i < pool->size; i++)
 	{
 		const Session *session = &pool->sessions[i];
 
-		if (session->query != NULL && session->query->sharing == sharing)
-		{
-			n_sessions++;
-			n_calls += session->n_calls;
-		}
+		n_ready += session->state == SESSION_READY;
+		n_idle += session->state == SESSION_READY && session->query == NULL;
+		if (session->query != NULL)
+			n_calls[session->query->sharing] += session->n_calls;
 	}
-	if (sharing == SHARES_NOTHING)
-		return n_sessions < pool->size - pool->size / 4;
-	return sharing == SHARES_COMMIT || pool->queues[sharing].length >= n_calls;
+	if (n_calls[sharing] == 0)
+		return n_idle > 1 || n_ready == 1 || sharing == SHARES_SNAPSHOT || !pool->is_mixed;
+	for (int i = 0; i < N_SHARINGS && pool->is_mixed; i++)
+		n_unserved += n_calls[i] == 0;
+	return n_idle > n_unserved &&
+		(sharing == SHARES_COMMIT || max_shared[sharing] == 1 ||
+		 pool->queues[sharing].length >= n_calls[sharing]);
 }
 
 /* Find the queue whose turn it is, among those that are not empty. */

@@ -32,13 +32,14 @@ typedef enum Statement
 typedef enum Sharing
 {
 	SHARES_NOTHING,				/* may take long by itself */
+	SHARES_NOTHING_LOCAL,		/* the same, but does not wait for consensus */
 	SHARES_COMMIT,
 	SHARES_BARRIER,
 	SHARES_LEADER,				/* that tells of leases */
 	SHARES_SNAPSHOT				/* waits for nothing */
 } Sharing;
 
-#define N_SHARINGS				5
+#define N_SHARINGS				(SHARES_SNAPSHOT + 1)
 
 #define QUERY_MAX_PARAMETERS	5
 

@@ -722,19 +722,6 @@ watch_close(WatchStream *stream)
 }
 
 void
-watch_leader_lost(void)
-{
-	WatchStream *next;
-
-	for (WatchStream *stream = streams; stream != NULL; stream = next)
-	{
-		next = stream->next;
-		if (stream->call->needs_leader)
-			call_end(stream->call, ETCD_UNAVAILABLE, ERROR_NO_LEADER);
-	}
-}
-
-void
 watch_init(const char *conninfo, int interval_ms)
 {
 	progress_interval_ms = interval_ms;

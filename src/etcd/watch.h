@@ -29,9 +29,6 @@ extern void watch_message(Call *call, const uint8_t *message, size_t length);
 /* End a stream and its watchers. */
 extern void watch_close(WatchStream *stream);
 
-/* End all streams whose clients want a member with a leader. */
-extern void watch_leader_lost(void);
-
 extern WatchCounts watch_counts(void);
 
 #endif							/* STORE_ETCD_WATCH_H */

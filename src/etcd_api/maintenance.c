@@ -69,7 +69,7 @@ is_wildcard(const char *host)
 static char *
 own_client_urls(void)
 {
-	const char *scheme = strcmp(GetConfigOption("ssl", false, false), "on") == 0 ?
+	const char *default_scheme = strcmp(GetConfigOption("ssl", false, false), "on") == 0 ?
 		"https" : "http";
 	char	   *raw = pstrdup(store_etcd_listen);
 	List	   *addresses;
@@ -84,8 +84,14 @@ own_client_urls(void)
 	foreach(lc, addresses)
 	{
 		char	   *host = lfirst(lc);
-		char	   *port = strrchr(host, ':');
+		char	   *scheme_end = strstr(host, "://");
+		const char *scheme = scheme_end ? pnstrdup(host, scheme_end - host) : default_scheme;
+		char	   *port;
 
+		if (scheme_end != NULL)
+			host = scheme_end + strlen("://");
+		host[strcspn(host, "/")] = '\0';
+		port = strrchr(host, ':');
 		if (port == NULL)
 			continue;
 		*port++ = '\0';

@@ -11,6 +11,7 @@
 #include "etcd_api/methods.h"
 
 #include "common/stats.h"
+#include "etcd_api/serving.h"
 #include "ipc/endpoint_status.h"
 #include "ipc/node_status.h"
 
@@ -22,6 +23,7 @@ etcd_report(EtcdCall *call, StringInfo buf)
 	if (etcd_decode_numbers(call->request, numbers, lengthof(numbers)) != NULL)
 		return &ETCD_MALFORMED;
 	endpoint_report((uint64) numbers[0], numbers + 1);
+	serving_report(buf);
 	return etcd_tell_status(call, buf);
 }
 
@@ -70,12 +72,15 @@ append_peers(StringInfo text, const NodeStatus *node)
 {
 	static const char times[] = "etcd_network_peer_round_trip_time_seconds";
 	StringInfoData received;
+	StringInfoData failures;
 	StringInfoData histograms;
 
+	initStringInfo(&failures);
 	initStringInfo(&received);
 	initStringInfo(&histograms);
 	appendStringInfoString(text, "# TYPE etcd_network_peer_sent_bytes_total counter\n");
 	appendStringInfoString(&received, "# TYPE etcd_network_peer_received_bytes_total counter\n");
+	appendStringInfoString(&failures, "# TYPE etcd_network_peer_sent_failures_total counter\n");
 	appendStringInfo(&histograms, "# TYPE %s histogram\n", times);
 	for (uint32 i = 0; i < node->n_members; i++)
 	{
@@ -89,10 +94,13 @@ append_peers(StringInfo text, const NodeStatus *node)
 						 member->connection.sent_bytes);
 		appendStringInfo(&received, "etcd_network_peer_received_bytes_total{From=\"%llx\"} "
 						 UINT64_FORMAT "\n", (unsigned long long) id, member->received_bytes);
+		appendStringInfo(&failures, "etcd_network_peer_sent_failures_total{%s} " UINT64_FORMAT "\n",
+						 label, member->connection.failures);
 		append_buckets(&histograms, times, label, member->connection.round_trips,
 					   member->connection.round_trips_us);
 	}
 	appendBinaryStringInfo(text, received.data, received.len);
+	appendBinaryStringInfo(text, failures.data, failures.len);
 	appendBinaryStringInfo(text, histograms.data, histograms.len);
 }
 
@@ -105,6 +113,23 @@ count_failures(const StatsSnapshot *stats)
 	for (int request = 0; request < N_STAT_REQUESTS; request++)
 		n += stats->requests[request][STAT_UNAVAILABLE] + stats->requests[request][STAT_UNKNOWN];
 	return n;
+}
+
+/* Append the database size at which store.min_free_space would stop writes, once known. */
+static void
+append_quota(StringInfo text)
+{
+	uint64		reserve = (uint64) store_min_free_space * 1024 * 1024;
+	uint64		n_free = PG_UINT64_MAX;
+
+	for (int place = 0; place < N_DISK_PLACES; place++)
+	{
+		if (stats_gauge((StatGauge) (STAT_DISK_SIZE + place)) != 0)
+			n_free = Min(n_free, stats_gauge((StatGauge) (STAT_DISK_FREE + place)));
+	}
+	if (n_free != PG_UINT64_MAX)
+		append_metric(text, "etcd_server_quota_backend_bytes", "gauge",
+					  etcd_database_size() + n_free - Min(n_free, reserve));
 }
 
 const EtcdError *
@@ -134,7 +159,8 @@ etcd_metrics(EtcdCall *call, StringInfo buf)
 					 stats.latency[STAT_TIME_FLUSH], stats.counters[STAT_LOG_FLUSH_TIME]);
 	append_histogram(&text, "etcd_disk_backend_commit_duration_seconds",
 					 stats.latency[STAT_TIME_APPLY], stats.counters[STAT_APPLY_TIME]);
+	append_quota(&text);
 	append_peers(&text, node);
-	response_bytes(buf, 2, (Bytes) {text.data, text.len});
+	response_bytes(buf, PB_METRICS_TEXT, (Bytes) {text.data, text.len});
 	return NULL;
 }

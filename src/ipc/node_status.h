@@ -56,6 +56,7 @@ typedef struct ConnectionStatus
 	uint64		sent_messages;
 	uint64		sent_bytes;
 	uint64		dropped_messages;
+	uint64		failures;		/* failed attempts, lost connections, refusals */
 	int64		round_trip_us;	/* of the newest message timed; -1: none yet */
 	uint64		round_trips[N_STAT_BUCKETS];	/* of all that were timed */
 	uint64		round_trips_us;

@@ -169,6 +169,7 @@ connection_pause(Connection *connection)
 	int			doublings = Min(connection->n_failures, 10);
 
 	connection->n_failures++;
+	connection->status.failures++;
 	connection->pause_until = monotonic_ms() +
 		Min(CONNECTION_MIN_PAUSE_MS << doublings, CONNECTION_MAX_PAUSE_MS);
 }

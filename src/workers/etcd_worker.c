@@ -6,7 +6,8 @@
  * The endpoint is a process of its own, not a part of this one: what strangers send
  * does not belong into the server's address space, and a crash there must not
  * restart all sessions.  This worker starts it, starts it again when it has ended,
- * and anew when a setting has changed.
+ * and sends it the settings after each reload, through a socket (protocol/etcd_wire.h).
+ * Only a change of store.etcd_role restarts it.
  *
  * Copyright (c) 2026, store contributors
  *
@@ -17,6 +18,7 @@
 #include "workers/worker_start.h"
 
 #include <signal.h>
+#include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
 #ifdef __linux__
@@ -25,11 +27,13 @@
 
 #include "common/clock.h"
 #include "common/conninfo.h"
+#include "ipc/member_sessions.h"
 #include "libpq/pqsignal.h"
 #include "miscadmin.h"
 #include "postmaster/bgworker.h"
 #include "postmaster/interrupt.h"
 #include "postmaster/postmaster.h"
+#include "protocol/etcd_wire.h"
 #include "storage/ipc.h"
 #include "storage/latch.h"
 #include "tcop/tcopprot.h"
@@ -38,14 +42,18 @@
 #include "utils/varlena.h"
 #include "utils/wait_event.h"
 
-#define PROGRAM		"store-etcd"
+/* Nothing here needs Kerberos' headers. */
+#undef ENABLE_GSS
+#include "libpq/libpq.h"
+
+#define CHECK_MS	500
 #define RESTART_MS	1000
 #define REMEMBER_MS	60000			/* how long a crash of it is a problem of this node */
 #define STOP_MS		5000			/* it gives its clients a part of this to leave */
-#define MAX_ARGS	64
 
 static pid_t child = 0;			/* 0: it does not run */
-static uint64 problem_until = 0;	/* 0: there is none */
+static int	control = -1;		/* socket to the program's standard input */
+static uint64 problem_until = 0;	/* end of the report of a crash; 0: there is none */
 
 /* Set the latch, and nothing more: the loop looks. */
 static void
@@ -73,62 +81,131 @@ own_host(void)
 static char *
 own_conninfo(void)
 {
-	return psprintf("host=%s port=%d dbname=%s%s%s application_name=" PROGRAM,
+	return psprintf("host=%s port=%d dbname=%s%s%s",
 					conninfo_value(own_host()), PostPortNumber, conninfo_value(store_database),
 					store_etcd_role[0] != '\0' ? " user=" : "", store_etcd_role[0] != '\0' ?
 					conninfo_value(store_etcd_role) : "");
 }
 
-/* Return the program's arguments, ended by a NULL. */
-static char **
-make_arguments(void)
+/*
+ * Return the hosts at which client passwords are checked.  TCP comes first, because the
+ * Unix-domain socket often uses peer authentication.
+ */
+static char *
+login_hosts(void)
 {
-	char	  **args = palloc0(MAX_ARGS * sizeof(char *));
-	char	   *raw = pstrdup(store_etcd_listen);
+	static const char *const local[] = {"*", "localhost", "0.0.0.0", "::", "127.0.0.1", "::1"};
 	List	   *addresses;
 	ListCell   *lc;
-	int			n = 0;
 
-	args[n++] = PROGRAM;
-	args[n++] = "--conninfo";
-	args[n++] = own_conninfo();
-	/* a socket often goes by the user of the operating system, and not by a password */
-	args[n++] = "--login-host";
-	args[n++] = psprintf("localhost,%s", own_host());
-	if (strcmp(GetConfigOption("ssl", false, false), "on") == 0)
-	{
-		args[n++] = "--cert";
-		args[n++] = make_absolute_path(GetConfigOption("ssl_cert_file", false, false));
-		args[n++] = "--key";
-		args[n++] = make_absolute_path(GetConfigOption("ssl_key_file", false, false));
-		if (store_etcd_client_ca[0] != '\0')
-		{
-			args[n++] = "--client-ca";
-			args[n++] = make_absolute_path(store_etcd_client_ca);
-		}
-	}
-	if (!SplitGUCList(raw, ',', &addresses))
-		return args;
+	if (!SplitGUCList(pstrdup(ListenAddresses), ',', &addresses) || addresses == NIL)
+		return own_host();
 	foreach(lc, addresses)
 	{
-		if (n + 3 > MAX_ARGS)
-			break;
-		args[n++] = "--listen";
-		args[n++] = lfirst(lc);
+		for (int i = 0; i < lengthof(local); i++)
+			if (strcmp(lfirst(lc), local[i]) == 0)
+				return "localhost";
 	}
-	return args;
+	return psprintf("%s,%s", (char *) linitial(addresses), own_host());
+}
+
+/* Run ssl_passphrase_command: once, or each time if it supports reloading. */
+static const char *
+key_passphrase(void)
+{
+	static char passphrase[1024];
+	static bool has_run = false;
+
+	if (ssl_passphrase_command[0] != '\0' && (!has_run || ssl_passphrase_command_supports_reload))
+	{
+		has_run = true;
+		(void) run_ssl_passphrase_command("Enter PEM pass phrase:", false, passphrase,
+										  sizeof(passphrase));
+	}
+	return passphrase;
+}
+
+static void
+add_option(StringInfo packet, const char *name, const char *value)
+{
+	appendStringInfo(packet, "%s%s", name, value);
+	appendStringInfoChar(packet, '\0');
+}
+
+/* Send the reloadable options.  Relative paths work: the program runs in the data directory. */
+static void
+send_options(void)
+{
+	StringInfoData packet;
+	List	   *addresses;
+	ListCell   *lc;
+
+	initStringInfo(&packet);
+	if (EnableSSL)
+	{
+		add_option(&packet, "--cert=", ssl_cert_file);
+		add_option(&packet, "--key=", ssl_key_file);
+		add_option(&packet, "--passphrase=", key_passphrase());
+		if (ssl_min_protocol_version >= PG_TLS1_3_VERSION)
+			add_option(&packet, "--tls-min-version=", "TLS1.3");
+		if (store_etcd_client_ca[0] != '\0')
+			add_option(&packet, "--client-ca=", store_etcd_client_ca);
+	}
+	if (store_etcd_client_cert_auth)
+		add_option(&packet, "--client-cert-auth", "");
+
+	/* The program reports a malformed list like any other invalid address. */
+	if (!SplitGUCList(pstrdup(store_etcd_listen), ',', &addresses) || addresses == NIL)
+		addresses = list_make1(store_etcd_listen);
+	foreach(lc, addresses)
+		add_option(&packet, "--listen=", lfirst(lc));
+
+	errno = EMSGSIZE;
+	if (packet.len > ETCD_CONTROL_PACKET_BYTES ||
+		send(control, packet.data, packet.len, MSG_DONTWAIT) < 0)
+		ereport(LOG, (errmsg("could not send the configuration to " ETCD_PROGRAM ": %m")));
+}
+
+/* Publish the outcome of the program's reloads. */
+static void
+receive_problems(void)
+{
+	char		problem[256] = "";
+
+	while (recv(control, problem, sizeof(problem) - 1, MSG_DONTWAIT) > 0)
+	{
+		if (problem[0] != '\0')
+		{
+			problem_until = 0;
+			status_set_problem(WORKER_ETCD,
+							   psprintf(ETCD_PROGRAM " keeps its previous configuration: %s", problem));
+		}
+		else if (problem_until == 0)
+			status_set_problem(WORKER_ETCD, NULL);
+	}
 }
 
 static void
 start_program(void)
 {
 	char		path[MAXPGPATH];
-	char	  **args = make_arguments();
+	char	   *args[] = {
+		ETCD_PROGRAM, "--conninfo", own_conninfo(), "--login-host", login_hosts(), "--supervised",
+		NULL
+	};
+	int			sockets[2];
 	pid_t		parent = getpid();
 
 	strlcpy(path, my_exec_path, sizeof(path));
 	get_parent_directory(path);
-	strlcat(path, "/" PROGRAM, sizeof(path));
+	strlcat(path, "/" ETCD_PROGRAM, sizeof(path));
+
+	if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, sockets) != 0)
+		ereport(ERROR, (errmsg("could not create a socket for " ETCD_PROGRAM ": %m")));
+	if (control >= 0)
+		(void) close(control);
+	control = sockets[0];
+	send_options();
 
 	/* a signal for the child must not meet the handlers of this process */
 	(void) sigprocmask(SIG_SETMASK, &BlockSig, NULL);
@@ -139,8 +216,9 @@ start_program(void)
 		if (child < 0)
 		{
 			child = 0;
-			ereport(LOG, (errmsg("could not fork for " PROGRAM ": %m")));
+			ereport(LOG, (errmsg("could not fork for " ETCD_PROGRAM ": %m")));
 		}
+		(void) close(sockets[1]);
 		return;
 	}
 
@@ -151,7 +229,7 @@ start_program(void)
 #ifdef __linux__
 	(void) prctl(PR_SET_PDEATHSIG, SIGKILL);
 #endif
-	if (getppid() != parent)
+	if (getppid() != parent || dup2(sockets[1], STDIN_FILENO) < 0)
 		_exit(EXIT_FAILURE);
 	for (int fd = 3; fd < 1024; fd++)
 		(void) close(fd);
@@ -196,13 +274,29 @@ has_ended(void)
 	if (child == 0 || waitpid(child, &status, WNOHANG) != child)
 		return child == 0;
 	child = 0;
-	ereport(LOG, (errmsg(PROGRAM " has ended: %s", wait_result_to_str(status)),
+	ereport(LOG, (errmsg(ETCD_PROGRAM " has ended: %s", wait_result_to_str(status)),
 				  errdetail("It is started again.")));
 	status_set_problem(WORKER_ETCD,
-					   psprintf(PROGRAM ", which serves clients of etcd, has ended and is started again: %s",
+					   psprintf(ETCD_PROGRAM ", which serves clients of etcd, has ended and is started again: %s",
 								wait_result_to_str(status)));
 	problem_until = monotonic_ms() + REMEMBER_MS;
 	return true;
+}
+
+static void
+reload_settings(void)
+{
+	char	   *conninfo = own_conninfo();
+
+	ConfigReloadPending = false;
+	ProcessConfigFile(PGC_SIGHUP);
+	if (strcmp(conninfo, own_conninfo()) != 0)
+	{
+		stop_program();
+		endpoint_expect();
+	}
+	else if (child != 0 && store_etcd_listen[0] != '\0')
+		send_options();
 }
 
 void
@@ -223,15 +317,12 @@ store_etcd_main(Datum arg)
 	MemoryContextSwitchTo(context);
 
 	endpoint_expect();
-	while (store_etcd_listen[0] != '\0')
+	while (store_etcd_listen[0] != '\0' && !server_is_stopping())
 	{
 		CHECK_FOR_INTERRUPTS();
 		if (ConfigReloadPending)
 		{
-			ConfigReloadPending = false;
-			ProcessConfigFile(PGC_SIGHUP);
-			stop_program();
-			endpoint_expect();
+			reload_settings();
 			continue;
 		}
 		if (has_ended() && monotonic_ms() >= start_at)
@@ -239,14 +330,15 @@ store_etcd_main(Datum arg)
 			/* not again within a second, whenever it ends */
 			start_at = monotonic_ms() + RESTART_MS;
 			start_program();
-			MemoryContextReset(context);
 		}
+		receive_problems();
 		if (problem_until != 0 && monotonic_ms() >= problem_until)
 		{
 			problem_until = 0;
 			status_set_problem(WORKER_ETCD, NULL);
 		}
-		worker_sleep(child == 0 || problem_until != 0 ? RESTART_MS : -1);
+		MemoryContextReset(context);
+		worker_sleep(CHECK_MS);
 	}
 	status_set_problem(WORKER_ETCD, NULL);
 }

@@ -79,6 +79,12 @@ call_take(Call *call, uint8_t *to, size_t size)
 	return 0;
 }
 
+size_t
+call_next_message_length(Call *call)
+{
+	return 0;
+}
+
 bool
 call_is_finished(const Call *call)
 {

@@ -87,13 +87,13 @@ for my $name (qw(sent_bytes_total received_bytes_total round_trip_time_seconds_c
 my $session = $one->background_psql('postgres');
 my $pid = $session->query_safe('SELECT pg_backend_pid()');
 my $program = program($one);
-kill 'SEGV', $program;
+kill 'KILL', $program;
 put($one, 'a', 'second');
 isnt(program($one), $program, 'a program that crashed is started again');
 is($session->query_safe('SELECT pg_backend_pid()'), $pid, 'and no session has ended');
 $session->quit;
 ok( $one->poll_query_until('postgres', q{SELECT status = 'WARNING' AND message ~
-		'^store-etcd, .* has ended and is started again: .*signal 11' FROM store.health()}),
+		'^store-etcd, .* has ended and is started again: .*signal 9' FROM store.health()}),
 	'which the health of the node tells');
 ok(StoreCluster::poll('the new program to report', sub {
 	return $one->safe_psql('postgres',

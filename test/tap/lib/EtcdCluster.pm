@@ -282,15 +282,15 @@ sub request
 
 Start a JSON request, such as 'watch', in the background; wait until C<< $stream->{output} >>
 matches (true) or the request ends without a match (false).  C<< $stream->{run}->kill_kill >>
-cancels the request.
+cancels the request.  The message is a hash or JSON text.
 
 =cut
 
 sub stream
 {
 	my ($self, $node, $method, $message, %options) = @_;
-	my @command =
-	  ($self->curl_command($node, "/v3/$method", %options), -d => encode_json($message));
+	my $body = ref $message ? encode_json($message) : $message;
+	my @command = ($self->curl_command($node, "/v3/$method", %options), -d => $body);
 	my $stream = { output => '' };
 
 	$stream->{run} = IPC::Run::start(\@command, '<', \undef, '>', \$stream->{output});

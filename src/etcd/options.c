@@ -1,0 +1,163 @@
+/*-------------------------------------------------------------------------
+ *
+ * options.c
+ *	  Command-line options of store-etcd.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "etcd/options.h"
+
+#include <getopt.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+static const char usage[] =
+	"store-etcd serves clients of etcd from a member of the store.\n"
+	"\n"
+	"Usage:\n"
+	"  store-etcd [OPTION]...\n"
+	"\n"
+	"Options:\n"
+	"  --listen=ADDRESS:PORT     where clients connect; may be given several times\n"
+	"                            (default: 127.0.0.1:2379); the prefix http:// or https://\n"
+	"                            selects plaintext or TLS for that address\n"
+	"  --conninfo=STRING         how to connect to the member, as for psql\n"
+	"  --login-host=HOST         where passwords of clients are checked (default: there)\n"
+	"  --sessions=N              sessions there for requests (default: 8)\n"
+	"  --memory=MB               what is kept for all clients together (default: 1024)\n"
+	"  --cert=FILE --key=FILE    speak TLS, with this certificate\n"
+	"  --client-ca=FILE          let clients in as the role that their certificate names if\n"
+	"                            one of these signed it, and none of the lists in the file\n"
+	"                            revokes it\n"
+	"  --client-cert-auth        require a client certificate\n"
+	"  --tls-min-version=V       TLS1.2 (default) or TLS1.3\n"
+	"  --insecure                allow addresses other than loopback without TLS\n"
+	"  --progress-interval=S     seconds between notices of progress (default: 5)\n"
+	"  --version                 show the version\n"
+	"  --help                    show this\n";
+
+static const struct option known[] = {
+	{"listen", required_argument, NULL, 'l'},
+	{"conninfo", required_argument, NULL, 'd'},
+	{"login-host", required_argument, NULL, 'o'},
+	{"sessions", required_argument, NULL, 's'},
+	{"memory", required_argument, NULL, 'm'},
+	{"cert", required_argument, NULL, 'c'},
+	{"key", required_argument, NULL, 'k'},
+	{"client-ca", required_argument, NULL, 'a'},
+	{"insecure", no_argument, NULL, 'i'},
+	{"progress-interval", required_argument, NULL, 'p'},
+	{"client-cert-auth", no_argument, NULL, 'r'},
+	{"tls-min-version", required_argument, NULL, 't'},
+
+	/* Only for the etcd worker, which sends the passphrase through the control socket. */
+	{"supervised", no_argument, NULL, 'S'},
+	{"passphrase", required_argument, NULL, 'P'},
+
+	{"version", no_argument, NULL, 'V'},
+	{"help", no_argument, NULL, 'h'},
+	{NULL, 0, NULL, 0}
+};
+
+/* Return a number between 1 and a limit, or end the program. */
+static double
+read_number(const char *option, const char *text, double limit)
+{
+	char	   *end;
+	double		value = strtod(text, &end);
+
+	if (end == text || *end != '\0' || !(value > 0 && value <= limit))
+	{
+		fprintf(stderr, "store-etcd: invalid value of --%s: \"%s\"\n", option, text);
+		exit(2);
+	}
+	return value;
+}
+
+static bool
+is_tls13(const char *version)
+{
+	if (strcmp(version, "TLS1.2") != 0 && strcmp(version, "TLS1.3") != 0)
+	{
+		fprintf(stderr, "store-etcd: invalid value of --tls-min-version: \"%s\"\n", version);
+		exit(2);
+	}
+	return strcmp(version, "TLS1.3") == 0;
+}
+
+void
+options_read(int argc, char **argv, Options *options)
+{
+	int			option;
+
+	*options = (Options) {.conninfo = "", .n_sessions = 8, .progress_interval_ms = 5000};
+	optind = 0;
+	while ((option = getopt_long(argc, argv, "", known, NULL)) != -1)
+		switch (option)
+		{
+			case 'l':
+				if (options->n_addresses < MAX_ADDRESSES)
+					options->addresses[options->n_addresses] = optarg;
+				options->n_addresses++;
+				break;
+			case 'd':
+				options->conninfo = optarg;
+				break;
+			case 'o':
+				options->login_host = optarg;
+				break;
+			case 's':
+				options->n_sessions = (int) read_number("sessions", optarg, 1000);
+				break;
+			case 'm':
+				options->memory_mb = (int) read_number("memory", optarg, 1000000);
+				break;
+			case 'c':
+				options->cert = optarg;
+				break;
+			case 'k':
+				options->key = optarg;
+				break;
+			case 'a':
+				options->client_ca = optarg;
+				break;
+			case 'i':
+				options->is_insecure = true;
+				break;
+			case 'p':
+				options->progress_interval_ms =
+					(int) (read_number("progress-interval", optarg, 86400) * 1000);
+				break;
+			case 'r':
+				options->requires_certificate = true;
+				break;
+			case 't':
+				options->requires_tls13 = is_tls13(optarg);
+				break;
+			case 'S':
+				options->is_supervised = true;
+				break;
+			case 'P':
+				options->passphrase = optarg;
+				break;
+			case 'V':
+				puts("store-etcd " STORE_RELEASE);
+				exit(0);
+			case 'h':
+				fputs(usage, stdout);
+				exit(0);
+			default:
+				fputs("Try \"store-etcd --help\".\n", stderr);
+				exit(2);
+		}
+	if (optind < argc || (options->cert == NULL) != (options->key == NULL) ||
+		(options->client_ca != NULL && options->cert == NULL))
+	{
+		fprintf(stderr, optind < argc ? "store-etcd: too many arguments\n" :
+				"store-etcd: --cert, --key and --client-ca belong together\n");
+		exit(2);
+	}
+	if (options->n_addresses == 0)
+		options->addresses[options->n_addresses++] = "127.0.0.1:2379";
+}

@@ -1,0 +1,278 @@
+/*-------------------------------------------------------------------------
+ *
+ * tls.c
+ *	  The TLS configuration for client connections.
+ *
+ * A reload builds a complete new SSL_CTX and switches to it only on success.  Each connection
+ * holds a reference to the context that it was accepted with.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "etcd/tls.h"
+
+#include <openssl/err.h>
+#include <openssl/x509v3.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "protocol/etcd_wire.h"
+
+/* Identifies one version of the certificate, key and CA files. */
+typedef struct FileVersions
+{
+	struct
+	{
+		int64_t		inode;
+		int64_t		size;
+		int64_t		changed_ns;
+	}			files[3];
+} FileVersions;
+
+static SSL_CTX *current;
+static bool is_certificate_required;
+static FileVersions attempted;	/* at the last tls_configure() */
+
+static FileVersions
+stat_files(const Options *options)
+{
+	const char *paths[] = {options->cert, options->key, options->client_ca};
+	FileVersions versions = {0};
+
+	for (size_t i = 0; i < sizeof(paths) / sizeof(paths[0]); i++)
+	{
+		struct stat status;
+
+		if (paths[i] == NULL || stat(paths[i], &status) != 0)
+			continue;
+		versions.files[i].inode = (int64_t) status.st_ino;
+		versions.files[i].size = status.st_size;
+		versions.files[i].changed_ns =
+			(int64_t) status.st_ctim.tv_sec * 1000000000 + status.st_ctim.tv_nsec;
+	}
+	return versions;
+}
+
+bool
+tls_files_changed(const Options *options)
+{
+	static FileVersions previous;
+	FileVersions now = stat_files(options);
+	bool		is_stable = memcmp(&now, &previous, sizeof(now)) == 0;
+
+	previous = now;
+	return is_stable && memcmp(&now, &attempted, sizeof(now)) != 0;
+}
+
+/* Choose HTTP/2 if the client offers it: gRPC clients insist. */
+static int
+choose_protocol(SSL *ssl, const unsigned char **chosen, unsigned char *length,
+				const unsigned char *offered, unsigned int offered_length, void *context)
+{
+	static const unsigned char ours[] = "\x02h2\x08http/1.1";
+
+	(void) ssl;
+	(void) context;
+	if (SSL_select_next_proto((unsigned char **) chosen, length, ours, sizeof(ours) - 1, offered,
+							  offered_length) != OPENSSL_NPN_NEGOTIATED)
+		return SSL_TLSEXT_ERR_ALERT_FATAL;
+	return SSL_TLSEXT_ERR_OK;
+}
+
+static int
+supply_passphrase(char *to, int size, int is_writing, void *passphrase)
+{
+	(void) is_writing;
+	snprintf(to, (size_t) size, "%s", passphrase == NULL ? "" : (const char *) passphrase);
+	return (int) strlen(to);
+}
+
+static bool
+has_issuer(const STACK_OF(X509_OBJECT) *objects, X509 *certificate)
+{
+	for (int i = 0; i < sk_X509_OBJECT_num(objects); i++)
+	{
+		X509	   *issuer = X509_OBJECT_get0_X509(sk_X509_OBJECT_value(objects, i));
+
+		if (issuer != NULL && X509_check_issued(issuer, certificate) == X509_V_OK)
+			return true;
+	}
+	return false;
+}
+
+/*
+ * Enable revocation checks if the CA file has a CRL, and make each certificate whose issuer is
+ * missing from the file a trust anchor.  X509_V_FLAG_PARTIAL_CHAIN would also stop at an
+ * intermediate CA whose root is present, and so miss that the root has revoked it.
+ */
+static void
+prepare_trust(X509_STORE *store)
+{
+	const STACK_OF(X509_OBJECT) *objects = X509_STORE_get0_objects(store);
+
+	for (int i = 0; i < sk_X509_OBJECT_num(objects); i++)
+	{
+		X509	   *certificate = X509_OBJECT_get0_X509(sk_X509_OBJECT_value(objects, i));
+
+		if (certificate == NULL)
+			X509_STORE_set_flags(store, X509_V_FLAG_CRL_CHECK | X509_V_FLAG_CRL_CHECK_ALL);
+		else if (!has_issuer(objects, certificate))
+			X509_add1_trust_object(certificate, OBJ_nid2obj(NID_client_auth));
+	}
+}
+
+/* Do not demand a CRL that covers the trust anchor itself. */
+static int
+verify_certificate(int is_valid, X509_STORE_CTX *verification)
+{
+	int			anchor = sk_X509_num(X509_STORE_CTX_get0_chain(verification)) - 1;
+
+	return is_valid ||
+		(X509_STORE_CTX_get_error(verification) == X509_V_ERR_UNABLE_TO_GET_CRL &&
+		 X509_STORE_CTX_get_error_depth(verification) == anchor);
+}
+
+/* Returns NULL, or the path of the file that could not be loaded. */
+static const char *
+load_files(SSL_CTX *context, const Options *options)
+{
+	/* OpenSSL's own prompt would block the event loop, so allow it only at startup. */
+	if (current != NULL || !isatty(STDIN_FILENO))
+		SSL_CTX_set_default_passwd_cb(context, supply_passphrase);
+	SSL_CTX_set_default_passwd_cb_userdata(context, (void *) options->passphrase);
+	if (SSL_CTX_use_certificate_chain_file(context, options->cert) != 1)
+		return options->cert;
+	if (SSL_CTX_use_PrivateKey_file(context, options->key, SSL_FILETYPE_PEM) != 1 ||
+		SSL_CTX_check_private_key(context) != 1)
+		return options->key;
+	if (options->client_ca == NULL)
+		return NULL;
+	if (SSL_CTX_load_verify_locations(context, options->client_ca, NULL) != 1)
+		return options->client_ca;
+	SSL_CTX_set_client_CA_list(context, SSL_load_client_CA_file(options->client_ca));
+	SSL_CTX_set_verify(context, SSL_VERIFY_PEER |
+					   (options->requires_certificate ? SSL_VERIFY_FAIL_IF_NO_PEER_CERT : 0),
+					   verify_certificate);
+	prepare_trust(SSL_CTX_get_cert_store(context));
+	return NULL;
+}
+
+bool
+tls_configure(const Options *options, Buffer *problem)
+{
+	SSL_CTX    *context;
+	const char *failed;
+
+	attempted = stat_files(options);
+	if (options->requires_certificate && options->client_ca == NULL)
+	{
+		buffer_printf(problem, "client certificate authentication requires TLS and a client CA");
+		return false;
+	}
+	if (options->cert == NULL)
+	{
+		/* Keep the context, for listeners that cannot switch to plaintext. */
+		is_certificate_required = false;
+		return true;
+	}
+	ERR_clear_error();
+	context = SSL_CTX_new(TLS_server_method());
+	failed = context == NULL ? options->cert : load_files(context, options);
+	if (failed != NULL)
+	{
+		unsigned long error = ERR_get_error();
+		const char *reason = ERR_GET_LIB(error) == ERR_LIB_SYS ?
+			strerror(ERR_GET_REASON(error)) : ERR_reason_error_string(error);
+
+		buffer_printf(problem, "could not load \"%s\": %s", failed, reason ? reason : "TLS error");
+		SSL_CTX_free(context);
+		return false;
+	}
+	SSL_CTX_set_min_proto_version(context,
+								  options->requires_tls13 ? TLS1_3_VERSION : TLS1_2_VERSION);
+	SSL_CTX_set_mode(context, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER |
+					 SSL_MODE_RELEASE_BUFFERS);
+	SSL_CTX_set_options(context, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_TICKET);
+	SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
+	SSL_CTX_set_alpn_select_cb(context, choose_protocol, NULL);
+	SSL_CTX_free(current);
+	current = context;
+	is_certificate_required = options->requires_certificate;
+	return true;
+}
+
+SSL_CTX *
+tls_context(void)
+{
+	return current;
+}
+
+bool
+tls_requires_certificate(void)
+{
+	return is_certificate_required;
+}
+
+bool
+tls_still_accepts(SSL *ssl)
+{
+	X509	   *certificate;
+	X509_STORE_CTX *verification;
+	bool		is_valid = false;
+
+	if (SSL_get_SSL_CTX(ssl) == current)
+		return true;
+	if ((SSL_get_verify_mode(ssl) ^ SSL_CTX_get_verify_mode(current)) &
+		SSL_VERIFY_FAIL_IF_NO_PEER_CERT)
+		return false;
+	certificate = SSL_get_peer_certificate(ssl);
+	if (certificate == NULL)
+		return true;
+	verification = X509_STORE_CTX_new();
+	if (verification != NULL &&
+		X509_STORE_CTX_init(verification, SSL_CTX_get_cert_store(current), certificate,
+							SSL_get_peer_cert_chain(ssl)))
+	{
+		/* Expiry alone does not end a connection, with or without a reload. */
+		X509_STORE_CTX_set_default(verification, "ssl_client");
+		X509_STORE_CTX_set_flags(verification, X509_V_FLAG_NO_CHECK_TIME);
+		X509_STORE_CTX_set_verify_cb(verification, verify_certificate);
+		is_valid = X509_verify_cert(verification) == 1;
+	}
+	X509_STORE_CTX_free(verification);
+	X509_free(certificate);
+	return is_valid;
+}
+
+static bool
+starts_with(const char *text, const char *prefix)
+{
+	return strncmp(text, prefix, strlen(prefix)) == 0;
+}
+
+bool
+tls_read_identity(SSL *ssl, char **role)
+{
+	X509	   *certificate = SSL_get_peer_certificate(ssl);
+	const char *prefix = is_certificate_required ? ETCD_CERTIFICATE_PREFIX : "";
+	X509_NAME  *subject;
+	char	   *name;
+	int			length;
+
+	if (certificate == NULL)
+		return true;
+	subject = X509_get_subject_name(certificate);
+	length = X509_NAME_get_text_by_NID(subject, NID_commonName, NULL, 0);
+	if (length < 0)
+		length = 0;
+	*role = allocate(strlen(prefix) + (size_t) length + 1);
+	name = stpcpy(*role, prefix);
+	X509_NAME_get_text_by_NID(subject, NID_commonName, name, length + 1);
+	X509_free(certificate);
+
+	/* An embedded NUL or a reserved prefix would claim an identity that the CA did not sign. */
+	return strlen(name) == (size_t) length && !starts_with(name, ETCD_TOKEN_PREFIX) &&
+		!starts_with(name, ETCD_ACCEPTED_TOKEN_PREFIX) &&
+		!starts_with(name, ETCD_CERTIFICATE_PREFIX);
+}
