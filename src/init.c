@@ -118,6 +118,7 @@ _PG_init(void)
 	pass_by_init();
 	states_policy_init();
 	listen_hook_init();
+	release_guard_init();
 	socket_passing_init();
 	reserved_connections_init();
 	member_sessions_init();

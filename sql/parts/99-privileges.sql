@@ -242,4 +242,12 @@ FROM (VALUES ('read', 'store.export'), ('write', 'store.import'),
 JOIN pg_proc ON oid = function::regproc, aclexplode(proacl)
 WHERE grantee NOT IN (0, proowner);
 
+-- The bare name stands for both overloads; see src/admin/old_signatures.c.
+SELECT store_internal.execute_outside_extension(
+	format('GRANT EXECUTE ON FUNCTION store.patch TO %s %s',
+		coalesce(nullif(grantee, 0)::regrole::text, 'PUBLIC'),
+		CASE WHEN is_grantable THEN 'WITH GRANT OPTION' END))
+FROM pg_proc, aclexplode(proacl)
+WHERE pronamespace = 'store'::regnamespace AND proname = 'patch' AND grantee <> proowner;
+
 DROP FUNCTION store_internal.execute_outside_extension;

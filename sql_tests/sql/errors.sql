@@ -157,8 +157,7 @@ FROM (VALUES ('NULL'), ('''host=127.0.0.1 port=1'''), (
 	pg_temp.refused(format('SELECT store.join(%s)', v)) r;
 SELECT v AS address, r.state, r.message, r.detail
 FROM (VALUES ('no conninfo'), ('host=a password=secret'), ('postgresql://b:secret@a/c'), (
-	'postgresql://a/c?pass%77ord=secret'), ('host=a password=my secret'), (
-	'host=a passfile=/b'), ('service=a')) v(v),
+	'postgresql://a/c?pass%77ord=secret'), ('host=a password=my secret')) v(v),
 	pg_temp.refused(format('SELECT store.join(%L)', v)) r;
 
 -- settings that others may read hold no password, and an address is nothing more

@@ -11,6 +11,7 @@
 #include "common/store.h"
 
 extern void guard_init(void);	/* guard.c: keeps the shape of the tables */
+extern void release_guard_init(void);	/* release_guard.c: SQL objects of other releases */
 extern void pass_by_init(void); /* pass_by.c: lets drivers look for another node */
 extern void extension_hooks_init(void); /* extension_hooks.c: CREATE and DROP EXTENSION */
 

@@ -31,6 +31,7 @@
 #include "ipc/worker.h"
 #include "miscadmin.h"
 #include "replication/configuration.h"
+#include "transport/libpq_options.h"
 #include "transport/peer_query.h"
 #include "storage/log_store.h"
 #include "storage/row_policy.h"
@@ -454,7 +455,7 @@ check_may_join(const char *conninfo, const NodeStatus *node, bool same_cluster)
 void
 join_check_address(const char *conninfo)
 {
-	const char *problem = conninfo_problem(conninfo, true);
+	const char *problem = conninfo_problem(conninfo, false);
 
 	if (problem != NULL)
 		ereport(ERROR,
@@ -464,6 +465,7 @@ join_check_address(const char *conninfo)
 				 errhint(CONNINFO_HINT),
 				 errhidestmt(true),
 				 errhidecontext(true)));
+	libpq_trust_address(conninfo);
 }
 
 char *

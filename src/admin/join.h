@@ -49,7 +49,7 @@ extern char *cluster_id_text(const pg_uuid_t *cluster_id);
 /* Return the encoded membership of a status. */
 extern bytea *cluster_encode_members(const NodeStatus *node);
 
-/* Raise an ERROR unless a connection string is a plain address. */
+/* Check a superuser's connection string, and let connections to it use all of its options. */
 extern void join_check_address(const char *conninfo);
 
 /* Have the raft worker take on an identity.  Sets the length of the request. */

@@ -17,6 +17,7 @@
 #include "common/compat.h"
 #include "executor/spi.h"
 #include "replication/configuration.h"
+#include "resource/owners.h"
 #include "storage/log_store.h"
 #include "storage/table_writer.h"
 #include "utils/builtins.h"
@@ -24,6 +25,7 @@
 
 STORE_FUNCTION(store_begin_update);
 STORE_FUNCTION(store_execute_outside_extension);
+STORE_FUNCTION(store_object_owners);
 
 Datum
 store_begin_update(PG_FUNCTION_ARGS)
@@ -36,8 +38,11 @@ store_begin_update(PG_FUNCTION_ARGS)
 	/* Once this member has announced the new protocol version, a crash must not undo it. */
 	ForceSyncCommit();
 
-	/* CREATE EXTENSION runs the update scripts too; its cluster starts at the newest version. */
-	if (is_new)
+	/*
+	 * CREATE EXTENSION runs the update scripts too, and its cluster starts at the newest
+	 * version.  A migration also has new tables, but of a member that has run before.
+	 */
+	if (is_new && table_query_number("SELECT start FROM store.raft_state") == 0)
 	{
 		RaftState	state;
 
@@ -72,4 +77,15 @@ store_execute_outside_extension(PG_FUNCTION_ARGS)
 	PG_END_TRY();
 	SPI_finish();
 	PG_RETURN_VOID();
+}
+
+/* Compute the column store.resources.owners. */
+Datum
+store_object_owners(PG_FUNCTION_ARGS)
+{
+	Jsonb	   *owners = object_owners(PG_GETARG_JSONB_P(0));
+
+	if (owners == NULL)
+		PG_RETURN_NULL();
+	PG_RETURN_JSONB_P(owners);
 }

@@ -334,6 +334,9 @@ parse_arguments(FunctionCallInfo fcinfo, PageRequest *request)
 	kind_key(api_optional_text(fcinfo, 2), query->kind, query->namespace, "any",
 			 PG_ARGISNULL(6) && PG_ARGISNULL(7) ? KIND_READ : KIND_READ_PAST,
 			 query->origin, &request->key);
+	request->key.name = NULL;
+	if (PG_ARGISNULL(2))
+		(void) kind_fall_back(&request->key, KIND_READ, query->origin);
 	query->api_version = key_api_version(&request->key);
 	if (!PG_ARGISNULL(5))
 		request->limit = api_check_number(PG_GETARG_INT32(5), "limit");
@@ -627,9 +630,6 @@ store_list_page(PG_FUNCTION_ARGS)
 	if (request.is_past)
 		check_floor(&request, api_floor());
 	if (n_items == 0 && PG_ARGISNULL(2) && !request.after)
-	{
-		request.key.name = NULL;
 		kind_tell_others(&request.key, request.query.origin);
-	}
 	PG_RETURN_JSONB_P(page);
 }

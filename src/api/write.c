@@ -307,7 +307,11 @@ api_perform_as(FunctionCallInfo fcinfo, Command *command, PerformFlags flags)
 	else
 		submit_without_reading(command, (flags & PERFORM_WHOLE) != 0, &answer);
 	if ((flags & PERFORM_UNNAMED) != 0 && answer.op == OUTCOME_NOOP && answer.data == NULL)
+	{
+		if (kind_fall_back(&command->key, KIND_WRITTEN, "sql"))
+			return api_perform_as(fcinfo, command, flags);
 		kind_tell_others(&command->key, "sql");
+	}
 
 	row_put_text(&row, outcome_op_name((OutcomeOp) answer.op));
 	row_put_bigint(&row, answer.index);

@@ -18,7 +18,7 @@ typedef enum Release
 {
 	RELEASE_NONE,				/* the extension does not exist */
 	RELEASE_UNKNOWN,			/* for example, newer than this library */
-	RELEASE_PREVIEW,			/* calls itself 0.1, but predates that release */
+	RELEASE_PREVIEW,			/* commit 8613497, which also calls itself 0.1 */
 	RELEASE_0_1,
 	RELEASE_0_2
 } Release;
@@ -28,6 +28,9 @@ typedef enum Release
  * changes when this process sees a committed ALTER EXTENSION UPDATE.
  */
 extern Release release_installed(void);
+
+/* If this library cannot serve the SQL objects, return an error message and set *hint. */
+extern const char *release_unsupported(const char **hint);
 
 /* Return pg_extension.extversion (palloc'd), or NULL without the extension. */
 extern char *release_installed_name(void);

@@ -87,6 +87,25 @@ static const Fallback fallbacks[] = {
 	{"gssencmode", "disable"},
 };
 
+static const char *trusted_address = NULL;
+
+static void
+forget_address(void *address)
+{
+	if (trusted_address == address)
+		trusted_address = NULL;
+}
+
+void
+libpq_trust_address(const char *address)
+{
+	MemoryContextCallback *callback = palloc(sizeof(MemoryContextCallback));
+
+	*callback = (MemoryContextCallback) {.func = forget_address, .arg = (void *) address};
+	MemoryContextRegisterResetCallback(CurrentMemoryContext, callback);
+	trusted_address = address;
+}
+
 static const char *
 get_option(const LibpqOptions *options, const char *keyword)
 {
@@ -250,7 +269,7 @@ assemble(const char *address, const char *application_name,
 	set_option(options, "application_name", application_name);
 	set_option(options, "dbname", store_database);
 
-	if (!merge_string(options, address, true))
+	if (!merge_string(options, address, address != trusted_address))
 		return pstrdup("the address is not a valid connection string");
 	if (!merge_string(options, store_peer_options, false))
 		return pstrdup("setting store.peer_options is not a valid connection string");

@@ -29,6 +29,13 @@ extern PGconn *libpq_connect(const char *address, const char *application_name,
 							 int statement_timeout_ms, int *timeout_ms, char **problem);
 
 /*
+ * Use all options of this address, not only host, port and database.  It must live as long as
+ * the current memory context.  The pointer is compared, so no address that another member sent
+ * can match.
+ */
+extern void libpq_trust_address(const char *address);
+
+/*
  * Copy a text of the peer or of libpq as one line of valid characters, cut to
  * size bytes with the NUL.
  */

@@ -9,6 +9,7 @@
  */
 #include "workers/worker_start.h"
 
+#include "common/release.h"
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "postmaster/bgworker.h"
@@ -23,7 +24,7 @@
  * them, or empty.
  */
 static bool
-look_for_tables(WorkerKind kind, char *problem, Size size)
+look_for_tables(WorkerKind kind, char *problem, Size size, const char **hint)
 {
 	const char *found = NULL;
 	bool		exists;
@@ -31,6 +32,8 @@ look_for_tables(WorkerKind kind, char *problem, Size size)
 	worker_begin("looking for the extension");
 	exists = worker_find_extension();
 	if (exists)
+		found = release_unsupported(hint);
+	if (exists && found == NULL)
 		found = shape_problem(kind == WORKER_RAFT);
 	strlcpy(problem, found ? found : "", size);
 	worker_commit();
@@ -49,8 +52,10 @@ wait_for_extension(WorkerKind kind)
 
 	for (;;)
 	{
+		const char *hint = "Undo what was done to the table.";
+
 		worker_enter_epoch();
-		if (look_for_tables(kind, problem, sizeof(problem)) && problem[0] == '\0')
+		if (look_for_tables(kind, problem, sizeof(problem), &hint) && problem[0] == '\0')
 			break;
 		if (problem[0] != '\0' && strcmp(problem, reported) != 0)
 		{
@@ -59,7 +64,7 @@ wait_for_extension(WorkerKind kind)
 			ereport(WARNING,
 					(errcode(ERRCODE_INVALID_TABLE_DEFINITION),
 					 errmsg("%s is waiting: %s", MyBgworkerEntry->bgw_type, problem),
-					 errhint("Undo what was done to the table.")));
+					 errhint("%s", hint)));
 		}
 		worker_sleep(problem[0] != '\0' ? SHAPE_LOOK_MS : EXTENSION_LOOK_MS);
 		CHECK_FOR_INTERRUPTS();
