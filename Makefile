@@ -65,7 +65,7 @@ include $(PGXS)
 CONTRIB_TESTDB = postgres
 ISOLATION_TESTDB = postgres
 
-src/admin/status.o src/admin/status.bc build/newer/admin/status.o: store.control
+src/admin/status.o src/admin/status.bc src/common/release.o: store.control
 
 $(DATA_built): $(sort $(wildcard sql/parts/*.sql))
 	cat $^ >$@
@@ -112,7 +112,7 @@ TAP_LONGEST = $(patsubst %,test/tap/%.pl,093_torture 060_copy 071_amnesia_peers 
 TAP_TESTS_FILES = $(TAP_LONGEST) \
 	$(filter-out $(TAP_LONGEST),$(sort $(wildcard test/tap/*.pl)))
 .PHONY: tap
-tap: build/raft/raft_replay build/newer/store$(DLSUFFIX)
+tap: build/raft/raft_replay
 	rm -rf '$(CURDIR)/tmp_check' && $(MKDIR_P) '$(CURDIR)/tmp_check'
 	TESTDIR='$(CURDIR)' TESTDATADIR='$(CURDIR)/tmp_check' \
 	TESTLOGDIR='$(CURDIR)/tmp_check/log' PATH="$(bindir):$$PATH" \

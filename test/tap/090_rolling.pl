@@ -1,8 +1,8 @@
 # A cluster whose members are upgraded one after the other, while it is written
 # to: it uses what the newer release brings when all have it, and not before.
 #
-# There is one release so far, so a newer one is made (test/upgrade): the same, but for
-# the version of commands that it understands, which brings transactions.
+# The older members have the SQL objects of release 0.1, and so protocol version 1.
+# 160_rolling_upgrade.pl also replaces the library.
 
 use strict;
 use warnings;
@@ -12,22 +12,21 @@ use lib "$FindBin::RealBin/lib";
 
 use Installation;
 use PostgreSQL::Test::Utils;
+use Releases;
 use StoreCluster;
 use Test::More;
 
-my $newer = Installation::make(library => "$ENV{TESTDIR}/build/newer/store.so");
+my $control = slurp_file(Releases::sources('0.1') . '/store.control');
+my $older = Installation::make(files => { 'store.control' => $control });
+my $UPDATE = q{ALTER EXTENSION store UPDATE TO '0.2'};
 my $newest = 2;
-my $cluster = StoreCluster->new(steady => 1);
+my $cluster = StoreCluster->new(steady => 1, install_path => $older);
 my @acknowledged;
 my $round = 0;
 
-# What is new in version 2, and what it needs to be there.
-my %NEW = (
-	'a transaction' => q{SELECT store.txn('[]', '[{"put":
-		{"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "of-txn"}}}]')},
-	'a transaction with a JSON patch' => q{SELECT store.txn('[]', '[{"patch": {"type": "json",
-		"key": {"apiVersion": "v1", "kind": "Secret", "name": "plain"},
-		"patch": [{"op": "add", "path": "/data", "value": {}}]}}]')});
+# What is new in version 2.
+my %NEW = ('disarming an alarm' =>
+	  q{SELECT store_internal.etcd_call('Maintenance/Alarm', '\x080210011801')});
 
 sub protocols
 {
@@ -82,7 +81,7 @@ sub upgrade
 	my $writer = $cluster->start_writer($other, 'upgrade-' . $node->name);
 
 	StoreCluster::wait_for_writes($writer, 5);
-	Installation::change($node, $newer);
+	$node->safe_psql('postgres', $UPDATE);
 	$cluster->wait_all_writable;
 	StoreCluster::wait_for_writes($writer, 20);
 	push @acknowledged, StoreCluster::stop_writer($writer);
@@ -109,7 +108,7 @@ $three->poll_query_until('postgres',
 pass('the leader shows who is not upgraded yet');
 
 # Another member of the older release may still join, and counts.
-my $four = StoreCluster->server('node4', steady => 1);
+my $four = StoreCluster->server('node4', steady => 1, install_path => $older);
 $four->safe_psql('postgres', 'CREATE EXTENSION store');
 $cluster->join_node($four, $three);
 push @{ $cluster->{nodes} }, $four;
@@ -120,7 +119,7 @@ works('three of four upgraded');
 is_refused($two, qr/Upgrade the extension's library on every member/, 'three of four upgraded');
 
 # So does a learner, even one that never came.
-my $late = StoreCluster->server('late');
+my $late = StoreCluster->server('late', install_path => $older);
 $late->safe_psql('postgres', 'CREATE EXTENSION store');
 $one->safe_psql('postgres', q{SELECT store.transfer_leadership('node1')});
 $one->safe_psql('postgres', q{SELECT store_internal.raft_admit('late', '}
@@ -161,19 +160,29 @@ is($state, '0A000', 'a node of the older release is not admitted any more');
 like($text, qr/understands versions up to 1.*Upgrade/s, 'it is told why');
 is( $one->safe_psql('postgres', q{SELECT count(*) FROM store.members WHERE name = 'late'}),
 	'0', 'and leaves nothing behind');
-Installation::change($late, $newer);
-$cluster->join_node($late, $one);
+$late->safe_psql('postgres', $UPDATE);
+
+# Options in the argument of join() are used for that connection, and not stored.
+$one->append_conf('postgresql.conf', 'log_connections = on');
+$one->reload;
+$one->poll_query_until('postgres', 'SHOW log_connections', 'on') or die 'not reloaded';
+$late->safe_psql('postgres',
+	q{SELECT store.join('} . $cluster->address($one) . q{ user=peer application_name=joiner')});
+like(slurp_file($one->logfile), qr/application_name=joiner/, 'join() uses connection options');
+unlike($late->safe_psql('postgres', 'SELECT conninfo FROM store.members'),
+	qr/joiner|user/, 'and does not announce them');
 is($late->safe_psql('postgres', 'SELECT protocol FROM store.status'),
 	$newest, 'upgraded, it is admitted');
 push @{ $cluster->{nodes} }, $late;
 
 my $index = $four->safe_psql('postgres', 'SELECT store.barrier()');
-Installation::change($four, undef);
-is($one->psql('postgres', $NEW{'a transaction'}), 0, 'the others go on without a downgraded one');
+Installation::change($four, Releases::installation('0.1'));
+is($one->psql('postgres', 'SELECT store.put(' . StoreCluster::configmap('late', 1) . ')'),
+	0, 'the others go on without a downgraded one');
 ok( $four->poll_query_until('postgres',
 		qq{SELECT problem ~ 'is of version $newest.*upgrade' FROM store.status}),
 	'which says what is wrong');
-Installation::change($four, $newer);
+Installation::change($four, undef);
 $cluster->wait_all_writable;
 $cluster->is_same_everywhere('and catches up when it has the newer library again');
 

@@ -9,7 +9,7 @@ Installation - another installation of the server, with another release of store
 
   use Installation;
 
-  my $newer = Installation::make(library => 'build/newer/store.so');
+  my $newer = Installation::make(library => '/path/to/store.so');
   my $node = StoreCluster->server('node', install_path => $newer);
   Installation::change($node, undef);    # and with the one that is tested
 
@@ -54,10 +54,10 @@ sub link_all
 
 =over
 
-=item make(library => path, files => { name => text })
+=item make(library => path, program => path, files => { name => text })
 
-Returns what install_path wants.  library replaces that of store; files are put
-among those of extensions, in place of what has that name.
+Returns what install_path wants.  library replaces that of store, program store-etcd;
+files are put among those of extensions, in place of what has that name.
 
 =back
 
@@ -77,6 +77,7 @@ sub make
 
 	mkpath("$root$bin");
 	system_or_bail("cp -L $prefix$bin/* $root$bin/");
+	system_or_bail('cp', $params{program}, "$root$bin/") if $params{program};
 	link_all("$prefix$lib", "$root$lib", $params{library} ? ('store.so' => 1) : ());
 	symlink $params{library}, "$root$lib/store.so" or die "symlink: $!" if $params{library};
 	link_all("$prefix$share", "$root$share", extension => 1);
