@@ -233,9 +233,8 @@ raise_no_index(void)
 			 errhint("See store.status and the server log for what to do. Reads with store.read_consistency = local see the state of old.")));
 }
 
-/* Return an index that covers every write acknowledged before now. */
-static uint64
-read_index(void)
+uint64
+api_read_index(void)
 {
 	uint64		index;
 	uint64		until_ms = status_read_lease(&index);
@@ -269,7 +268,7 @@ api_barrier(void)
 	uint64		index;
 
 	api_check_serving();
-	index = read_index();
+	index = api_read_index();
 	if (!request_wait_applied(index, store_request_timeout))
 		ereport(ERROR,
 				(errcode(ERRCODE_STORE_UNAVAILABLE),

@@ -46,6 +46,9 @@ extern void api_check_serving(void);
  */
 extern uint64 api_barrier(void);
 
+/* Return that index without waiting until it is applied. */
+extern uint64 api_read_index(void);
+
 /* Wait at the barrier, if store.read_consistency asks for it. */
 extern void api_begin_read(void);
 

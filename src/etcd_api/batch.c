@@ -67,6 +67,7 @@ perform_all(EtcdCall *calls, int n, EtcdView *view)
 		calls[i].view = view;
 		etcd_perform(&calls[i]);
 	}
+	etcd_lease_finish(calls, n);
 	if (calls[0].rest.length == 0)
 		etcd_close_view(view);
 }

@@ -17,7 +17,6 @@
 #include "ipc/node_status.h"
 #include "miscadmin.h"
 #include "storage/table_writer.h"
-#include "transport/peer_query.h"
 #include "utils/builtins.h"
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
@@ -159,7 +158,7 @@ etcd_make_answer(const EtcdError *error, int64 revision, Bytes message)
 }
 
 /* ------------------------------------------------------------------------
- * Requests to the leader
+ * Writes
  * ------------------------------------------------------------------------
  */
 
@@ -207,22 +206,4 @@ etcd_finish_write(EtcdCall *call, const Answer *answer)
 	error.code = (EtcdCode) data[KEY_ANSWER_CODE];
 	error.message = error.code == ETCD_OK ? NULL : pnstrdup(message.data, message.length);
 	call->answer = etcd_make_answer(error.code == ETCD_OK ? NULL : &error, revision, message);
-}
-
-char *
-etcd_ask_leader(const char *query, int n_params, const char *const *params)
-{
-	NodeStatus *node = palloc0(sizeof(NodeStatus));
-	char	   *answer = NULL;
-
-	status_read(node);
-	for (uint32 i = 0; i < node->n_members; i++)
-	{
-		if (node->leader == node->members[i].member.id)
-			answer = peer_value(peer_call(node->members[i].member.conninfo,
-										  store_request_timeout, query, n_params, params), 0);
-	}
-	if (answer == NULL)
-		request_raise_unavailable("the leader is not known");
-	return answer;
 }

@@ -14,8 +14,12 @@
 #include "storage/key_request.h"
 #include "storage/key_store.h"
 #include "storage/state_machine.h"
+#include "transport/peer_query.h"
 
-/* Return the one value of a query to the leader; ERROR if there is none. */
+/* Query the leader over a kept connection.  Returns NULL if it cannot answer now. */
+extern PeerRows *etcd_try_leader(const char *query, int n_params, const char *const *params);
+
+/* Do so for a rare query, without keeping a connection.  Returns its one value, or raises. */
 extern char *etcd_ask_leader(const char *query, int n_params, const char *const *params);
 
 /*
@@ -67,6 +71,7 @@ typedef struct EtcdCall
 	StringInfoData command;		/* that it comes to, as the raft worker takes it */
 	bool		may_take_long;	/* though its command is short */
 	Datum		answer;			/* bytea; 0: there is none before the command is applied */
+	struct LeaseQuery *lease;	/* if set, etcd_lease_finish() makes the answer */
 	bool		in_parts;		/* the answer may be a first part */
 	RangeRest	rest;			/* then this comes behind it, as long as the view is open */
 } EtcdCall;

@@ -3,6 +3,9 @@
  * lease.c
  *	  etcd's Lease service.
  *
+ * Grants and revocations go through the log.  KeepAlive and TimeToLive use the leader's
+ * clock (ipc/lease_clock.h); those of a batch share one request and one read barrier.
+ *
  * Copyright (c) 2026, store contributors
  *
  *-------------------------------------------------------------------------
@@ -16,9 +19,38 @@
 #include "ipc/lease_clock.h"
 #include "ipc/node_status.h"
 #include "miscadmin.h"
+#include "storage/latch.h"
+#include "storage/lease_store.h"
 #include "storage/row_policy.h"
+#include "utils/snapmgr.h"
 
 STORE_FUNCTION(store_raft_lease);
+
+/* Fields of LeaseKeepAliveResponse and LeaseTimeToLiveResponse. */
+#define PB_LEASE_ID				2
+#define PB_LEASE_TTL			3
+#define PB_LEASE_GRANTED_TTL	4
+#define PB_LEASE_KEYS			5
+
+/* Between two attempts to reach a leader. */
+#define RETRY_MS	100
+
+/* How long renewals wait for the leader's apply worker. */
+#define APPLY_WAIT_MS	500
+
+typedef struct Leadership
+{
+	uint64		term;			/* 0: this node does not lead */
+	bool		is_applied;		/* all writes before the confirmation are visible */
+} Leadership;
+
+typedef struct LeaseQuery
+{
+	int64		id;
+	bool		renew;
+	int64		ttl;			/* as granted; <= 0: there is no such lease */
+	int64		left;			/* in seconds, according to the leader */
+} LeaseQuery;
 
 /*
  * Grant a lease.  Its id is chosen here, for the members must agree on it.  It must not be
@@ -63,91 +95,218 @@ etcd_lease_revoke(EtcdCall *call, StringInfo buf)
 	return call_write(call, KEY_LEASE_REVOKE, call->request);
 }
 
-/* Return the seconds that a lease has left, on the leader. */
-static int64
-time_left(int64 id, int64 ttl, bool renew)
+/*
+ * Have a quorum confirm that this node leads, and catch up with the log.
+ *
+ * One entry can take longer to apply than a lease lasts.  Renewals then go ahead, provided that
+ * all earlier terms are applied: the clock knows every expiry of this term.  They can only miss
+ * a client's own revocation that a faster member has already acknowledged.
+ */
+static Leadership
+confirm_leadership(void)
 {
-	uint64		now_ms;
-	uint64		end_ms;
+	static uint64 stalled_at = 0;
+	Leadership	leadership = {status_leader_term(), true};
 
-	if (renew)
-		lease_clock_renew(id);
-	end_ms = lease_clock_renewed_at(id) + (uint64) ttl * 1000;
-	now_ms = monotonic_ms();
-	return end_ms > now_ms ? (int64) ((end_ms - now_ms + 999) / 1000) : 0;
+	if (leadership.term == 0)
+		return leadership;
+	api_check_serving();
+	if (pg_atomic_read_u64(&progress->applied_term) != leadership.term)
+		(void) api_barrier();
+	else
+	{
+		bool		is_stalled = pg_atomic_read_u64(&progress->applied_index) == stalled_at;
+
+		leadership.is_applied = request_wait_applied(api_read_index(),
+													 is_stalled ? 0 : APPLY_WAIT_MS);
+		if (!leadership.is_applied)
+			stalled_at = pg_atomic_read_u64(&progress->applied_index);
+	}
+	return leadership;
 }
 
-/* Answer other members, as the leader; null if this node is none: the caller asks again. */
+static int64
+seconds_left(uint64 term, const LeaseQuery *query)
+{
+	int64		ttl = lease_store_ttl(SnapshotSelf, query->id);
+	int64		left = ttl > 0 ? lease_clock_extend(term, query->id, query->renew ? ttl : 0) : 0;
+
+	/* Either the lease has just been revoked, or its time has yet to start. */
+	if (left == LEASE_NOT_TIMED)
+		left = lease_store_ttl(SnapshotSelf, query->id);
+	return Max(Min(left, ttl), 0);
+}
+
+/* Answer a query.  False if this node no longer leads in the confirmed term. */
+static bool
+read_clock(Leadership *leadership, LeaseQuery *query)
+{
+	query->left = seconds_left(leadership->term, query);
+
+	/* The grant may still be waiting to be applied. */
+	if (query->left == 0 && !leadership->is_applied)
+	{
+		(void) api_barrier();
+		leadership->is_applied = true;
+		query->left = seconds_left(leadership->term, query);
+	}
+	return status_leader_term() == leadership->term;
+}
+
+/*
+ * Answer another member; null unless this node leads.  The calls of a statement share one
+ * barrier.  The argument "ttl" is ignored, because the caller may know an earlier grant.
+ */
 Datum
 store_raft_lease(PG_FUNCTION_ARGS)
 {
-	policy_check_peer();
-	if (!status_is_leader())
+	LeaseQuery	query = {.id = PG_GETARG_INT64(0), .renew = PG_GETARG_BOOL(2)};
+	Leadership *leadership = fcinfo->flinfo->fn_extra;
+
+	if (leadership == NULL)
+	{
+		policy_check_peer();
+		leadership = MemoryContextAlloc(fcinfo->flinfo->fn_mcxt, sizeof(Leadership));
+		*leadership = confirm_leadership();
+		fcinfo->flinfo->fn_extra = leadership;
+	}
+	if (leadership->term == 0 || !read_clock(leadership, &query))
 		PG_RETURN_NULL();
-	PG_RETURN_INT64(time_left(PG_GETARG_INT64(0), PG_GETARG_INT64(1), PG_GETARG_BOOL(2)));
+	PG_RETURN_INT64(query.left);
 }
 
-static int64
-ask_time_left(int64 id, int64 ttl, bool renew)
+/* Have another member answer the queries.  A leader of release 0.1 understands this, too. */
+static bool
+forward_queries(List *queries)
 {
-	const char *params[] = {
-		psprintf(INT64_FORMAT, id), psprintf(INT64_FORMAT, ttl), renew ? "true" : "false"
-	};
+	StringInfoData arrays[3];
+	const char *params[lengthof(arrays)];
+	PeerRows   *rows;
+	ListCell   *lc;
 
-	return strtoi64(etcd_ask_leader("SELECT store_internal.raft_lease($1, $2, $3)", lengthof(params),
-									params), NULL, 10);
+	for (int i = 0; i < lengthof(arrays); i++)
+		initStringInfo(&arrays[i]);
+	foreach(lc, queries)
+	{
+		const LeaseQuery *query = lfirst(lc);
+
+		appendStringInfo(&arrays[0], "," INT64_FORMAT, query->id);
+		appendStringInfo(&arrays[1], "," INT64_FORMAT, query->ttl);
+		appendStringInfoString(&arrays[2], query->renew ? ",t" : ",f");
+	}
+	for (int i = 0; i < lengthof(arrays); i++)
+		params[i] = psprintf("{%s}", arrays[i].data + 1);
+	rows = etcd_try_leader("SELECT store_internal.raft_lease("
+						   "pg_catalog.unnest($1::pg_catalog.int8[]),"
+						   " pg_catalog.unnest($2::pg_catalog.int8[]),"
+						   " pg_catalog.unnest($3::pg_catalog.bool[]))", lengthof(params), params);
+	if (rows == NULL || rows->n_rows != list_length(queries) || rows->n_columns != 1)
+		return false;
+	for (int i = 0; i < rows->n_rows; i++)
+	{
+		if (rows->values[i] == NULL)
+			return false;
+		((LeaseQuery *) list_nth(queries, i))->left = strtoi64(rows->values[i], NULL, 10);
+	}
+	return true;
 }
 
-static int64
-seconds_left(int64 id, int64 ttl, bool renew)
+static bool
+try_queries(List *queries)
 {
-	return status_is_leader() ? time_left(id, ttl, renew) : ask_time_left(id, ttl, renew);
+	Leadership	leadership = confirm_leadership();
+	ListCell   *lc;
+
+	if (leadership.term == 0)
+		return forward_queries(queries);
+	foreach(lc, queries)
+	{
+		if (!read_clock(&leadership, lfirst(lc)))
+			return false;
+	}
+	return true;
 }
 
 static bool
 append_key_name(void *arg, const KeyValue *kv)
 {
-	response_bytes((StringInfo) arg, 5, kv->key);
+	response_bytes((StringInfo) arg, PB_LEASE_KEYS, kv->key);
 	return true;
 }
 
-/* Describe a lease; numbers: its id, and whether to list its keys. */
-static Datum
-answer_lease(EtcdView *view, const int64 *numbers, bool keep_alive)
+static void
+answer_query(EtcdCall *call)
 {
-	KeyStore   *store = etcd_open_view(view, true);
+	const LeaseQuery *query = call->lease;
 	StringInfoData buf;
-	int64		ttl;
 
-	initStringInfo(&buf);
-	ttl = key_store_lease_ttl(store, numbers[0]);
-
-	response_number(&buf, 2, numbers[0]);
-	if (ttl <= 0)
-		response_number(&buf, 3, keep_alive ? 0 : -1);
-	else if (keep_alive)
-		response_number(&buf, 3, Min(seconds_left(numbers[0], ttl, true), ttl));
-	else
+	etcd_begin_answer(&buf, ETCD_OK);
+	etcd_append_header(&buf, (int64) call->view->position.key_revision);
+	response_number(&buf, PB_LEASE_ID, query->id);
+	response_number(&buf, PB_LEASE_TTL, query->renew || query->ttl > 0 ? query->left : -1);
+	if (!query->renew && query->ttl > 0)
 	{
-		response_number(&buf, 3, seconds_left(numbers[0], ttl, false));
-		response_number(&buf, 4, ttl);
-		if (numbers[1] != 0)
-			key_store_scan_lease(store, numbers[0], append_key_name, &buf);
+		response_number(&buf, PB_LEASE_GRANTED_TTL, query->ttl);
+		if (call->decoded.numbers[1] != 0)
+			key_store_scan_lease(etcd_open_view(call->view, true), query->id, append_key_name,
+								 &buf);
 	}
-	return etcd_make_answer(NULL, view->position.key_revision, (Bytes) {buf.data, buf.len});
+	call->answer = etcd_end_answer(&buf);
 }
 
+void
+etcd_lease_finish(EtcdCall *calls, int n)
+{
+	uint64		deadline = monotonic_ms() + store_request_timeout;
+	List	   *queries = NIL;
+
+	for (int i = 0; i < n; i++)
+	{
+		if (calls[i].lease != NULL && calls[i].lease->ttl > 0)
+			queries = lappend(queries, calls[i].lease);
+	}
+	while (queries != NIL && !try_queries(queries))
+	{
+		if (monotonic_ms() >= deadline)
+			request_raise_unavailable("could not reach the leader");
+		(void) latch_sleep(monotonic_ms() + RETRY_MS);
+		ResetLatch(MyLatch);
+	}
+	for (int i = 0; i < n; i++)
+	{
+		if (calls[i].lease != NULL)
+			answer_query(&calls[i]);
+	}
+}
+
+/* Leave a query for etcd_lease_finish().  Returns whether this member knows the lease. */
+static bool
+begin_query(EtcdCall *call, bool renew, bool linearizable)
+{
+	int64		id = call->decoded.numbers[0];
+
+	(void) etcd_open_view(call->view, linearizable);
+	call->lease = palloc(sizeof(LeaseQuery));
+	*call->lease = (LeaseQuery) {id, renew, lease_store_ttl(call->view->snapshot, id), 0};
+	return call->lease->ttl > 0;
+}
+
+/*
+ * Renew a lease.  The leader checks that it exists, unless it runs release 0.1.  So a member
+ * that lags needs to catch up only for a lease that it does not know.
+ */
 const EtcdError *
 etcd_lease_keep_alive(EtcdCall *call, StringInfo buf)
 {
-	call->answer = answer_lease(call->view, call->decoded.numbers, true);
+	if (status_version() < 2 || !begin_query(call, true, false))
+		(void) begin_query(call, true, true);
 	return NULL;
 }
 
 const EtcdError *
 etcd_lease_time_to_live(EtcdCall *call, StringInfo buf)
 {
-	call->answer = answer_lease(call->view, call->decoded.numbers, false);
+	(void) begin_query(call, false, true);
 	return NULL;
 }
 

@@ -170,7 +170,7 @@ execute(const EtcdMethod *method, EtcdCall *call)
 	initStringInfo(&buf);
 	owner_enter(&scope);
 	error = method->execute ? method->execute(call, &buf) : NULL;
-	if (error == NULL && call->answer == (Datum) 0 && call->command.len == 0)
+	if (error == NULL && call->answer == (Datum) 0 && call->command.len == 0 && !call->lease)
 		call->answer = etcd_make_answer(NULL, etcd_revision(), (Bytes) {buf.data, buf.len});
 	owner_leave(&scope);
 	pfree(buf.data);
@@ -183,6 +183,7 @@ etcd_perform(EtcdCall *call)
 	const EtcdMethod *method = find_method(call->method);
 	const EtcdError *error = admit(method, call);
 
+	call->lease = NULL;
 	if (error == NULL)
 		error = execute(method, call);
 	if (error != NULL)

@@ -30,6 +30,9 @@ extern EtcdExecute etcd_lease_keep_alive;
 extern EtcdExecute etcd_lease_time_to_live;
 extern EtcdExecute etcd_lease_list;
 
+/* Answer the calls of a batch that need the lease clock, with one request to the leader. */
+extern void etcd_lease_finish(EtcdCall *calls, int n);
+
 /* metrics.c */
 extern EtcdExecute etcd_report;
 extern EtcdExecute etcd_metrics;

@@ -1,11 +1,15 @@
 /*-------------------------------------------------------------------------
  *
  * lease_clock.c
- *	  How long the leases of the etcd endpoint have left, on the leader.
+ *	  The deadlines of etcd leases, kept by the leader in shared memory.
  *
- * A hash table of a fixed size with linear probing.  A removal moves up what had to
- * go behind the entry, so that no search has to pass an empty slot (Knuth, The Art of
- * Computer Programming, volume 3, 6.4, algorithm R).
+ * A hash table of a fixed size with linear probing.  A removal moves later entries up, so
+ * that no search has to pass an empty slot (Knuth, The Art of Computer Programming,
+ * volume 3, 6.4, algorithm R).
+ *
+ * Each block of slots has a lower bound for its deadlines, and expiry visits only the
+ * blocks whose bound has passed.  A renewal can only postpone a deadline, so it need not
+ * maintain any order.
  *
  * Copyright (c) 2026, store contributors
  *
@@ -13,27 +17,55 @@
  */
 #include "ipc/lease_clock.h"
 
+#include "access/xact.h"
 #include "common/clock.h"
 #include "common/hashfn.h"
+#include "ipc/node_status.h"
+#include "nodes/pg_list.h"
 #include "storage/lwlock.h"
+#include "utils/memutils.h"
 
 /* A power of two, of which a quarter stays empty. */
-#define N_SLOTS		65536
+#define N_SLOTS		(LEASE_CLOCK_SIZE / 3 * 4)
+#define BLOCK_SLOTS	1024
+#define N_BLOCKS	(N_SLOTS / BLOCK_SLOTS)
+
+/* After an overflow, the table is loaded again once there are fewer entries than this. */
+#define RELOAD_SIZE	(LEASE_CLOCK_SIZE / 16 * 15)
 
 typedef struct LeaseEntry
 {
 	int64		id;				/* 0: empty */
-	uint64		renewed_at;
+	uint64		deadline_ms:63; /* once expired: when to propose the revocation again */
+	uint64		expired:1;
 } LeaseEntry;
 
 typedef struct LeaseClock
 {
+	/* Used by the apply worker only. */
+	bool		is_complete;	/* every lease has an entry */
 	uint32		n_leases;
+	uint32		n_expired;
+	uint64		next_ms;		/* <= all of block_next_ms */
+	uint64		block_next_ms[N_BLOCKS];	/* <= all deadlines in the block */
+
+	/* Protected by the lock. */
+	uint64		epoch;
+	uint64		term;			/* 0: stopped */
 	LeaseEntry	slots[N_SLOTS];
 } LeaseClock;
 
+typedef struct LeaseChange
+{
+	int64		id;
+	int64		ttl;			/* or LEASE_NOT_TIMED */
+} LeaseChange;
+
 static LeaseClock *leases = NULL;
 static LWLock *lock = NULL;
+
+/* The LeaseChanges of the current transaction. */
+static List *changes = NIL;
 
 const SharedMemory lease_clock_memory = {
 	.name = "store leases",
@@ -59,76 +91,224 @@ find_slot(int64 id)
 	return i;
 }
 
-/*
- * Note a lease, renew it if that is wanted, and return when it was renewed last: now if it is
- * new, or there is no room.
- */
-static uint64
-note(int64 id, bool renew)
+static void
+note_deadline(uint32 slot)
 {
-	uint64		renewed_at = monotonic_ms();
+	uint64		deadline_ms = leases->slots[slot].deadline_ms;
+	uint64	   *bound = &leases->block_next_ms[slot / BLOCK_SLOTS];
+
+	*bound = Min(*bound, deadline_ms);
+	leases->next_ms = Min(leases->next_ms, deadline_ms);
+}
+
+static bool
+add_entry(int64 id, uint64 deadline_ms)
+{
+	uint32		slot = find_slot(id);
+
+	if (leases->slots[slot].id == id)
+		return true;
+	if (leases->n_leases == LEASE_CLOCK_SIZE)
+	{
+		leases->is_complete = false;
+		return false;
+	}
+	leases->n_leases++;
+	leases->slots[slot] = (LeaseEntry) {.id = id, .deadline_ms = deadline_ms};
+	note_deadline(slot);
+	return true;
+}
+
+static void
+remove_entry(int64 id)
+{
+	uint32		gap = find_slot(id);
+
+	if (leases->slots[gap].id == 0)
+		return;
+	leases->n_leases--;
+	leases->n_expired -= leases->slots[gap].expired;
+	for (uint32 i = (gap + 1) % N_SLOTS; leases->slots[i].id != 0; i = (i + 1) % N_SLOTS)
+	{
+		uint32		home = home_of(leases->slots[i].id);
+
+		/* It may move if its home is not between the gap and itself. */
+		if ((i - home) % N_SLOTS < (i - gap) % N_SLOTS)
+			continue;
+		leases->slots[gap] = leases->slots[i];
+		note_deadline(gap);
+		gap = i;
+	}
+	leases->slots[gap].id = 0;
+}
+
+static bool
+belongs_to(uint64 term)
+{
+	return leases->term == term && leases->epoch == pg_atomic_read_u64(&progress->epoch);
+}
+
+int64
+lease_clock_extend(uint64 term, int64 id, int64 ttl)
+{
+	uint64		now_ms = monotonic_ms();
 	LeaseEntry *entry;
-	bool		known;
+	int64		left;
 
 	LWLockAcquire(lock, LW_EXCLUSIVE);
 	entry = &leases->slots[find_slot(id)];
-	known = (entry->id == id);
-	if (!known && leases->n_leases < LEASE_CLOCK_SIZE)
+	if (!belongs_to(term) || entry->id == 0)
+		left = LEASE_NOT_TIMED;
+	else if (entry->expired)
+		left = 0;
+	else
 	{
-		leases->n_leases++;
-		entry->id = id;
-		entry->renewed_at = renewed_at;
+		uint64		deadline_ms = Max(entry->deadline_ms, now_ms + (uint64) ttl * 1000);
+
+		if (ttl > 0)
+			entry->deadline_ms = deadline_ms;
+		left = (int64) ((deadline_ms - now_ms + 999) / 1000);
 	}
-	else if (known && renew)
-		entry->renewed_at = renewed_at;
-	else if (known)
-		renewed_at = entry->renewed_at;
 	LWLockRelease(lock);
-	return renewed_at;
+	return left;
 }
 
-uint64
-lease_clock_renewed_at(int64 id)
+/*
+ * Carry out the changes of a transaction once it has committed, before any session is answered.
+ * Earlier would be unsafe: a speculative batch that is rolled back would erase expiry marks.
+ */
+static void
+finish_changes(XactEvent event, void *arg)
 {
-	return note(id, false);
+	ListCell   *lc;
+
+	if (event == XACT_EVENT_COMMIT && changes != NIL)
+	{
+		LWLockAcquire(lock, LW_EXCLUSIVE);
+		foreach(lc, changes)
+		{
+			const LeaseChange *change = lfirst(lc);
+
+			remove_entry(change->id);
+			if (change->ttl != LEASE_NOT_TIMED)
+				(void) add_entry(change->id, monotonic_ms() + (uint64) change->ttl * 1000);
+		}
+		LWLockRelease(lock);
+	}
+	if (event == XACT_EVENT_COMMIT || event == XACT_EVENT_ABORT)
+		changes = NIL;
 }
 
 void
-lease_clock_renew(int64 id)
+lease_clock_start(int64 id, int64 ttl)
 {
-	(void) note(id, true);
+	static bool registered = false;
+	MemoryContext caller;
+	LeaseChange *change;
+
+	if (leases->term == 0)
+		return;
+	if (!registered)
+		RegisterXactCallback(finish_changes, NULL);
+	registered = true;
+	caller = MemoryContextSwitchTo(TopTransactionContext);
+	change = palloc(sizeof(LeaseChange));
+	*change = (LeaseChange) {id, ttl};
+	changes = lappend(changes, change);
+	MemoryContextSwitchTo(caller);
 }
 
 void
 lease_clock_forget(int64 id)
 {
-	uint32		gap;
-
-	LWLockAcquire(lock, LW_EXCLUSIVE);
-	gap = find_slot(id);
-	if (leases->slots[gap].id != 0)
-	{
-		leases->n_leases--;
-		for (uint32 i = (gap + 1) % N_SLOTS; leases->slots[i].id != 0; i = (i + 1) % N_SLOTS)
-		{
-			uint32		home = home_of(leases->slots[i].id);
-
-			/* It may move if its home is not between the gap and itself. */
-			if ((i - home) % N_SLOTS < (i - gap) % N_SLOTS)
-				continue;
-			leases->slots[gap] = leases->slots[i];
-			gap = i;
-		}
-		leases->slots[gap].id = 0;
-	}
-	LWLockRelease(lock);
+	lease_clock_start(id, LEASE_NOT_TIMED);
 }
 
 void
-lease_clock_forget_all(void)
+lease_clock_set_term(uint64 term)
 {
+	if (belongs_to(term))
+		return;
 	LWLockAcquire(lock, LW_EXCLUSIVE);
 	if (leases->n_leases > 0)
-		memset(leases, 0, sizeof(LeaseClock));
+		memset(leases->slots, 0, sizeof(leases->slots));
+	leases->epoch = pg_atomic_read_u64(&progress->epoch);
+	leases->term = term;
+	leases->is_complete = false;
+	leases->n_leases = leases->n_expired = 0;
+	leases->next_ms = NO_DEADLINE;
+	for (int i = 0; i < N_BLOCKS; i++)
+		leases->block_next_ms[i] = NO_DEADLINE;
 	LWLockRelease(lock);
+}
+
+bool
+lease_clock_needs_load(void)
+{
+	return leases->term != 0 && !leases->is_complete && leases->n_leases < RELOAD_SIZE;
+}
+
+bool
+lease_clock_add(int64 id, uint64 deadline_ms)
+{
+	bool		added;
+
+	LWLockAcquire(lock, LW_EXCLUSIVE);
+	added = add_entry(id, deadline_ms);
+	LWLockRelease(lock);
+	return added;
+}
+
+void
+lease_clock_set_complete(void)
+{
+	leases->is_complete = true;
+}
+
+uint64
+lease_clock_next_ms(void)
+{
+	return leases->n_leases == 0 ? NO_DEADLINE : leases->next_ms;
+}
+
+static int
+expire_block(uint32 block, uint64 now_ms, uint64 retry_ms, int64 *ids)
+{
+	int			n = 0;
+
+	LWLockAcquire(lock, LW_EXCLUSIVE);
+	leases->block_next_ms[block] = NO_DEADLINE;
+	for (uint32 i = block * BLOCK_SLOTS; i < (block + 1) * BLOCK_SLOTS; i++)
+	{
+		LeaseEntry *entry = &leases->slots[i];
+
+		if (entry->id == 0)
+			continue;
+		if (entry->deadline_ms < now_ms &&
+			(entry->expired || leases->n_expired < LEASE_CLOCK_MAX_EXPIRED))
+		{
+			leases->n_expired += !entry->expired;
+			entry->expired = true;
+			entry->deadline_ms = retry_ms;
+			ids[n++] = entry->id;
+		}
+		note_deadline(i);
+	}
+	LWLockRelease(lock);
+	return n;
+}
+
+int
+lease_clock_expire(uint64 now_ms, uint64 retry_ms, int64 *ids)
+{
+	int			n = 0;
+
+	leases->next_ms = NO_DEADLINE;
+	for (uint32 block = 0; block < N_BLOCKS; block++)
+	{
+		if (leases->block_next_ms[block] < now_ms && n < LEASE_CLOCK_MAX_EXPIRED)
+			n += expire_block(block, now_ms, retry_ms, ids + n);
+		leases->next_ms = Min(leases->next_ms, leases->block_next_ms[block]);
+	}
+	return n;
 }

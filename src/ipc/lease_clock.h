@@ -1,11 +1,24 @@
 /*-------------------------------------------------------------------------
  *
  * lease_clock.h
- *	  How long the leases of the etcd endpoint have left, on the leader.
+ *	  The deadlines of etcd leases, kept by the leader in shared memory.
  *
- * A keep-alive is not logged: only the leader knows when a lease was renewed, in
- * shared memory.  A member that is no leader forgets, and a new one gives each lease
- * its full time again.  All times are by monotonic_ms().
+ * A keep-alive is not logged.  Even so, a lease lasts for the acknowledged TTL, counted
+ * from when the client sent the request, unless a client revokes it:
+ *
+ * - Renewal and expiry are decided under one lock.  An expired lease is never renewed,
+ *   so no acknowledgement can overtake a revocation on its way through the log.
+ *
+ * - The clock belongs to one term, and each term gives every lease its full TTL.  A
+ *   session renews only after a read barrier in that term (etcd_api/lease.c).  So the
+ *   revocations of earlier terms have been applied, and the clock of any later term
+ *   starts after the request was sent.
+ *
+ * - A revocation enters the log only in the term that decided it, and names the grant
+ *   that expired, in case the ID is granted again (workers/lease_expiry.c).
+ *
+ * Only the apply worker adds and removes entries, as its transactions commit.  The clock
+ * survives a restart of that worker.  Times are those of monotonic_ms().
  *
  *-------------------------------------------------------------------------
  */
@@ -15,21 +28,46 @@
 #include "common/shared_memory.h"
 #include "common/store.h"
 
-/*
- * Leases whose end is known at a time.  The others have their full time until there is room:
- * a client with many leases cannot end those of others.
- */
-#define LEASE_CLOCK_SIZE	49152
+/* Leases beyond this number keep their full TTL until the clock has room. */
+#define LEASE_CLOCK_SIZE		786432
+
+/* Expired leases that may await revocation at a time.  Other writes queue behind them. */
+#define LEASE_CLOCK_MAX_EXPIRED	1000
+
+#define LEASE_NOT_TIMED			(-1)
 
 extern const SharedMemory lease_clock_memory;
 
-/* Return when the lease was renewed last; begins now if it is not known yet. */
-extern uint64 lease_clock_renewed_at(int64 id);
+/*
+ * Make a lease last for at least ttl more seconds; 0 only looks.  Returns the seconds left,
+ * rounded up; 0 if it has expired; LEASE_NOT_TIMED if the clock of this term has no entry.
+ */
+extern int64 lease_clock_extend(uint64 term, int64 id, int64 ttl);
 
-/* Renew it now. */
-extern void lease_clock_renew(int64 id);
+/* The remaining functions are for the apply worker only. */
 
+/* Restart or remove the entry of a lease when the current transaction commits. */
+extern void lease_clock_start(int64 id, int64 ttl);
 extern void lease_clock_forget(int64 id);
-extern void lease_clock_forget_all(void);
+
+/* Empty the clock unless it belongs to this term.  0 stops it. */
+extern void lease_clock_set_term(uint64 term);
+
+/*
+ * Fill the clock from store.leases whenever lease_clock_needs_load(): add each lease, which
+ * leaves existing entries alone and returns false if there is no room, and mark it as complete.
+ */
+extern bool lease_clock_needs_load(void);
+extern bool lease_clock_add(int64 id, uint64 deadline_ms);
+extern void lease_clock_set_complete(void);
+
+/* Return a time before which nothing expires, or NO_DEADLINE. */
+extern uint64 lease_clock_next_ms(void);
+
+/*
+ * Mark overdue leases as expired.  Stores up to LEASE_CLOCK_MAX_EXPIRED IDs and returns their
+ * number.  Those that still exist at retry_ms are returned again.
+ */
+extern int	lease_clock_expire(uint64 now_ms, uint64 retry_ms, int64 *ids);
 
 #endif							/* STORE_LEASE_CLOCK_H */

@@ -394,15 +394,21 @@ status_read_leader(char *last_leader, bool *known, uint64 *node_id)
 	LWLockRelease(node_lock);
 }
 
+uint64
+status_leader_term(void)
+{
+	uint64		term;
+
+	LWLockAcquire(node_lock, LW_SHARED);
+	term = shared->node.running && shared->node.state == RAFT_LEADER ? shared->node.term : 0;
+	LWLockRelease(node_lock);
+	return term;
+}
+
 bool
 status_is_leader(void)
 {
-	bool		leader;
-
-	LWLockAcquire(node_lock, LW_SHARED);
-	leader = shared->node.running && shared->node.state == RAFT_LEADER;
-	LWLockRelease(node_lock);
-	return leader;
+	return status_leader_term() != 0;
 }
 
 const char *

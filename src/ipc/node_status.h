@@ -377,6 +377,9 @@ extern NodeStatus *status_copy(void);
 /* Tell whether this node is the leader, as far as it knows. */
 extern bool status_is_leader(void);
 
+/* Return the term in which it leads, or 0. */
+extern uint64 status_leader_term(void);
+
 /* Tell whether this node is that member of that cluster. */
 extern bool status_is_addressee(const pg_uuid_t *cluster_id, uint64 node_id);
 

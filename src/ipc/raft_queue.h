@@ -37,7 +37,8 @@ typedef struct QueuedRecord
 {
 	volatile QueuedKind kind;	/* written last */
 	uint32		length;			/* of data */
-	RequestId	request;		/* who waits, see request.h; sequence 0: no session */
+	RequestId	request;		/* who waits, see request.h; sequence 0: no session,
+								 * and origin is the only term to propose it in, or 0 */
 	char		data[FLEXIBLE_ARRAY_MEMBER];	/* MAXALIGNed */
 } QueuedRecord;
 

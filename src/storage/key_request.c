@@ -477,6 +477,20 @@ request_revoke(KeyStore *store, Bytes message, StringInfo buf)
 	return NULL;
 }
 
+/* Revoke an expired lease, unless its ID has been granted again in the meantime. */
+static const EtcdError *
+request_expire(KeyStore *store, Bytes message, StringInfo buf)
+{
+	int64		fields[PB_EXPIRE_GRANTED_AT];
+
+	if (key_store_command(store)->version < 2 ||
+		etcd_decode_numbers(message, fields, lengthof(fields)) != NULL)
+		return &ETCD_MALFORMED;
+	if (lease_store_granted_at(fields[PB_EXPIRE_ID - 1]) != fields[PB_EXPIRE_GRANTED_AT - 1])
+		return &ETCD_LEASE_NOT_FOUND;
+	return request_revoke(store, message, buf);
+}
+
 const EtcdError *
 key_request_execute(KeyStore *store, KeyMethod method, Bytes request, StringInfo buf,
 					int64 *revision, RangeRest *rest)
@@ -523,6 +537,9 @@ key_request_execute(KeyStore *store, KeyMethod method, Bytes request, StringInfo
 			break;
 		case KEY_LEASE_GRANT:
 			error = request_grant(store, request, buf);
+			break;
+		case KEY_LEASE_EXPIRE:
+			error = request_expire(store, request, buf);
 			break;
 		case KEY_LEASE_REVOKE:
 			error = request_revoke(store, request, buf);

@@ -27,10 +27,15 @@ typedef enum KeyMethod
 	KEY_COMPACT = 4,
 	KEY_LEASE_GRANT = 5,
 	KEY_LEASE_REVOKE = 6,
+	KEY_LEASE_EXPIRE = 20,		/* command version 2: revoke one particular grant */
 
 	/* never in the log */
 	KEY_RANGE = 0
 } KeyMethod;
+
+/* KEY_LEASE_EXPIRE carries a LeaseRevokeRequest with one more field. */
+#define PB_EXPIRE_ID			1
+#define PB_EXPIRE_GRANTED_AT	2
 
 /*
  * What a member that applies a request hands to the session that waits: where in it the

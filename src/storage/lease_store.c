@@ -39,9 +39,9 @@ typedef struct RoleCount
 static HTAB *role_counts = NULL;
 static bool known_digested = false;
 
-/* Count the leases with this value in an index, and get the TTL of the last one. */
+/* Count the leases with this value in an index, and get a 64-bit column of the last one. */
 static int64
-find_leases(Snapshot snapshot, const char *index_name, Datum value, int64 *ttl)
+find_leases(Snapshot snapshot, const char *index_name, Datum value, int column, int64 *result)
 {
 	Relation	leases = table_open_existing(table_oid("leases"), AccessShareLock);
 	Relation	index = index_open(get_relname_relid(index_name, RelationGetNamespace(leases)),
@@ -56,7 +56,7 @@ find_leases(Snapshot snapshot, const char *index_name, Datum value, int64 *ttl)
 	scan = index_beginscan(leases, index, snapshot, NULL, 1, 0);
 	index_rescan(scan, &scan_key, 1, NULL, 0);
 	for (; index_getnext_slot(scan, ForwardScanDirection, slot); n++)
-		*ttl = DatumGetInt64(slot_getattr(slot, LEASES_TTL + 1, &isnull));
+		*result = DatumGetInt64(slot_getattr(slot, column + 1, &isnull));
 	index_endscan(scan);
 	ExecDropSingleTupleTableSlot(slot);
 	index_close(index, AccessShareLock);
@@ -69,8 +69,17 @@ lease_store_ttl(Snapshot snapshot, int64 id)
 {
 	int64		ttl = -1;
 
-	(void) find_leases(snapshot, "leases_pkey", Int64GetDatum(id), &ttl);
+	(void) find_leases(snapshot, "leases_pkey", Int64GetDatum(id), LEASES_TTL, &ttl);
 	return ttl;
+}
+
+TimestampTz
+lease_store_granted_at(int64 id)
+{
+	TimestampTz time = DT_NOBEGIN;
+
+	(void) find_leases(SnapshotSelf, "leases_pkey", Int64GetDatum(id), LEASES_GRANTED_AT, &time);
+	return time;
 }
 
 bool
@@ -147,7 +156,8 @@ role_count(Bytes role)
 	if (!found)
 	{
 		count->role = bytes_copy(role, TopMemoryContext);
-		count->n_leases = find_leases(SnapshotSelf, "leases_role", bytes_to_datum(role), &ttl);
+		count->n_leases = find_leases(SnapshotSelf, "leases_role", bytes_to_datum(role),
+									  LEASES_TTL, &ttl);
 	}
 	return count;
 }
@@ -167,6 +177,7 @@ insert_row(Datum *values)
 	role_count(bytes_from_datum(values[LEASES_ROLE]))->n_leases++;
 	if (is_digested())
 		state_machine_digest_change(0, lease_store_row_digest(values, isnull));
+	lease_clock_start(DatumGetInt64(values[LEASES_ID]), DatumGetInt64(values[LEASES_TTL]));
 	table_writer_insert(writer, values, isnull);
 	table_writer_close(writer);
 }

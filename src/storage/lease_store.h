@@ -43,6 +43,9 @@ extern uint64 lease_store_row_digest(const Datum *values, const bool *isnull);
 /* Add the leases to the state digest, unless they are in it already. */
 extern void lease_store_begin_digest(void);
 
+/* Return when a lease was granted, which tells grants of one ID apart; or DT_NOBEGIN. */
+extern TimestampTz lease_store_granted_at(int64 id);
+
 /* Count the leases of a role. */
 extern int64 lease_store_count(Bytes role);
 

@@ -352,8 +352,8 @@ peer_call(const char *conninfo, int timeout_ms, const char *query,
  * Tell whether an error is the peer's passing state, not the question's:
  * unreachable, starting or stopping, no majority.
  */
-static bool
-is_passing(int sqlstate)
+bool
+peer_error_is_passing(int sqlstate)
 {
 	return ERRCODE_TO_CATEGORY(sqlstate) == ERRCODE_CONNECTION_EXCEPTION ||
 		sqlstate == ERRCODE_ADMIN_SHUTDOWN ||
@@ -383,7 +383,7 @@ peer_try(const char *conninfo, int timeout_ms, const char *query,
 	{
 		ErrorData  *error = take_error(caller);
 
-		if (!is_passing(error->sqlerrcode))
+		if (!peer_error_is_passing(error->sqlerrcode))
 			ReThrowError(error);
 		*problem = psprintf("%s%s%s", error->message, error->detail ? ": " : "",
 							error->detail ? error->detail : "");

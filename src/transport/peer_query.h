@@ -54,6 +54,9 @@ extern PeerRows *peer_try(const char *conninfo, int timeout_ms,
 						  int n_params, const char *const *params,
 						  char **problem);
 
+/* Tell whether peer_try() would return NULL for this SQLSTATE. */
+extern bool peer_error_is_passing(int sqlstate);
+
 /*
  * A session of several statements.  Errors are as above, and do not close it;
  * one of peer_open() leaves nothing behind.  purpose names it to the

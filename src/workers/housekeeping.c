@@ -14,8 +14,7 @@
  *
  * What depended on objects that are gone: see garbage_collector.h.
  *
- * Leases of the etcd endpoint: when they were renewed only the leader knows
- * (lease_clock.h).
+ * etcd leases: see lease_expiry.h.
  *
  * History: every member empties the segments below the floor that was applied.
  *
@@ -31,17 +30,15 @@
 #include "common/clock.h"
 #include "common/compat.h"
 #include "executor/spi.h"
-#include "ipc/lease_clock.h"
 #include "ipc/raft_queue.h"
 #include "protocol/command.h"
-#include "protocol/etcd_response.h"
 #include "storage/event_history.h"
-#include "storage/key_request.h"
 #include "storage/state_machine.h"
 #include "utils/builtins.h"
 #include "utils/timestamp.h"
 #include "workers/garbage_collector.h"
 #include "workers/housekeeping.h"
+#include "workers/lease_expiry.h"
 
 /*
  * Bytes of stored objects that are changed or deleted at once, and one object more: others'
@@ -49,10 +46,10 @@
  */
 #define MAX_PROPOSED	(2 * 1024 * 1024)
 
-/* Propose a command with time and version filled in; false if there is no space. */
-static bool
-propose(Command *command)
+bool
+housekeeping_propose(Command *command, uint64 term)
 {
+	RequestId	fence = {.origin = term};
 	StringInfoData encoded;
 	bool		taken;
 
@@ -60,7 +57,7 @@ propose(Command *command)
 	command->time = GetCurrentTimestamp();
 	initStringInfo(&encoded);
 	command_encode(&encoded, command);
-	taken = raft_queue_put(QUEUED_WRITE, NULL, encoded.data, encoded.len);
+	taken = raft_queue_put(QUEUED_WRITE, &fence, encoded.data, encoded.len);
 	pfree(encoded.data);
 	return taken;
 }
@@ -87,7 +84,7 @@ propose_row(HeapTuple row, TupleDesc desc)
 	command.expected = DatumGetInt64(SPI_getbinval(row, desc, 6, &isnull));
 	if (command.op == COMMAND_DELETE && DatumGetBool(SPI_getbinval(row, desc, 8, &isnull)))
 		command.propagation = PROPAGATION_FOREGROUND;
-	return propose(&command);
+	return housekeeping_propose(&command, 0);
 }
 
 bool
@@ -216,91 +213,6 @@ resources_sleep_ms(void)
 }
 
 /* ------------------------------------------------------------------------
- * Leases
- * ------------------------------------------------------------------------
- */
-
-/*
- * Between two looks at the leases, and until what was proposed is proposed again.  With very
- * many leases a look takes long, in which nothing is applied: so that is a small part of the time.
- */
-#define LEASES_PAUSE_MS	500
-#define LEASES_PAUSES	20
-
-static uint64 leases_not_before_ms = 0;
-static uint64 leases_due_ms = 0;	/* when the first one ends; PG_UINT64_MAX: there is none */
-
-static void
-propose_revocation(int64 id)
-{
-	StringInfoData request;
-	Command		command = {.op = COMMAND_KEYS, .key_method = KEY_LEASE_REVOKE};
-
-	initStringInfo(&request);
-	response_number(&request, 1, id);
-	command.key_request = (Bytes) {request.data, request.len};
-	(void) propose(&command);
-}
-
-static void
-look_at_leases(uint64 now_ms)
-{
-	if (SPI_execute("SELECT id, ttl FROM store.leases", true, 0) != SPI_OK_SELECT)
-		elog(ERROR, "could not look for leases");
-	leases_due_ms = PG_UINT64_MAX;
-	for (uint64 i = 0; i < SPI_processed; i++)
-	{
-		HeapTuple	row = SPI_tuptable->vals[i];
-		bool		isnull;
-		int64		id = DatumGetInt64(SPI_getbinval(row, SPI_tuptable->tupdesc, 1, &isnull));
-		int64		ttl = DatumGetInt64(SPI_getbinval(row, SPI_tuptable->tupdesc, 2, &isnull));
-		uint64		end_ms = lease_clock_renewed_at(id) + (uint64) ttl * 1000;
-
-		if (now_ms >= end_ms)
-			propose_revocation(id);
-		leases_due_ms = Min(leases_due_ms, end_ms);
-	}
-}
-
-static void
-tend_leases(bool active)
-{
-	uint64		now_ms = monotonic_ms();
-
-	/* What was applied may have granted one. */
-	if (active)
-		leases_due_ms = 0;
-	if (now_ms < Max(leases_due_ms, leases_not_before_ms) || status_version() == 0)
-		return;
-	leases_not_before_ms = now_ms + LEASES_PAUSE_MS;
-	if (!status_is_leader())
-	{
-		/* The first entry of a term of ours wakes this worker. */
-		lease_clock_forget_all();
-		leases_due_ms = PG_UINT64_MAX;
-		return;
-	}
-	worker_begin("looking for leases that are over");
-	SPI_connect();
-	look_at_leases(now_ms);
-	SPI_finish();
-	worker_commit();
-	leases_not_before_ms = Max(leases_not_before_ms,
-							   monotonic_ms() + LEASES_PAUSES * (monotonic_ms() - now_ms));
-}
-
-static long
-leases_sleep_ms(void)
-{
-	uint64		now_ms = monotonic_ms();
-	uint64		next_ms = Max(leases_due_ms, leases_not_before_ms);
-
-	if (leases_due_ms == PG_UINT64_MAX)
-		return -1;
-	return next_ms > now_ms ? (long) Min(next_ms - now_ms, INT_MAX) : 1;
-}
-
-/* ------------------------------------------------------------------------
  * History
  * ------------------------------------------------------------------------
  */
@@ -356,7 +268,7 @@ propose_floor(uint64 floor)
 		.revision = (int64) floor
 	};
 
-	(void) propose(&command);
+	(void) housekeeping_propose(&command, 0);
 	history_changed = true;		/* look again soon */
 }
 
@@ -406,13 +318,13 @@ housekeeping_tend(bool active)
 	garbage_tend();
 	tend_history(active);
 	tend_resources();
-	tend_leases(active);
+	lease_expiry_tend();
 }
 
 long
 housekeeping_sleep_ms(void)
 {
-	long		times[] = {history_sleep_ms(), resources_sleep_ms(), leases_sleep_ms(),
+	long		times[] = {history_sleep_ms(), resources_sleep_ms(), lease_expiry_sleep_ms(),
 	garbage_sleep_ms()};
 	long		shortest = -1;
 

@@ -12,7 +12,13 @@
 #ifndef STORE_HOUSEKEEPING_H
 #define STORE_HOUSEKEEPING_H
 
-#include "common/store.h"
+#include "protocol/command.h"
+
+/*
+ * Propose a command, filling in its time and version.  It is dropped unless this node leads,
+ * in the given term if that is not 0.  Returns false if the queue is full.
+ */
+extern bool housekeeping_propose(Command *command, uint64 term);
 
 /*
  * Propose what the rows that SPI has just returned say, which are like those of

@@ -244,9 +244,10 @@ static void
 take_own_write(QueuedRecord *record)
 {
 	LogEntry	entry = {.data = record->data, .length = record->length};
+	uint64		term = record->request.origin;
 
 	if (worker.update.state == RAFT_LEADER)
-		proposals_add_forwarded(&entry, worker.update.term);
+		proposals_add_forwarded(&entry, term != 0 ? term : worker.update.term);
 }
 
 static void
