@@ -38,6 +38,7 @@
 #include "resource/builtin_schema.h"
 #include "resource/resource.h"
 #include "ipc/node_status.h"
+#include "storage/event_history.h"
 #include "storage/row_policy.h"
 #include "tcop/dest.h"
 #include "utils/array.h"
@@ -88,6 +89,7 @@ typedef struct WatchReceiver
 	uint64		n_rows;			/* returned so far */
 	uint64		last;			/* index of the last of them */
 	bool		is_cut;			/* the limit was reached */
+	bool		is_synced;		/* it has caught up and waited */
 } WatchReceiver;
 
 /* A query of fixed text, kept for the life of the session. */
@@ -453,6 +455,15 @@ run_query(WatchQuery *query, const WatchRequest *request, uint64 after,
 	api_close_queries(level);
 }
 
+/* Refuse an index below the floor, unless a synced watcher can still read all that follows. */
+static void
+check_floor(const WatchReceiver *receiver, uint64 after, uint64 floor)
+{
+	if (!receiver->is_synced || !history_is_complete(HISTORY_OF_RESOURCES, after) ||
+		!history_is_complete(HISTORY_OF_KEYS, after))
+		api_check_floor((int64) after, floor);
+}
+
 /* Read all after an index, in one snapshot.  Returns up to where it is complete. */
 static uint64
 read_changes(const WatchRequest *request, uint64 after, WatchReceiver *receiver)
@@ -472,13 +483,13 @@ read_changes(const WatchRequest *request, uint64 after, WatchReceiver *receiver)
 				 errmsg("this node has not reached resource version " UINT64_FORMAT, after),
 				 errdetail("It has applied up to " UINT64_FORMAT ".", position.index),
 				 errhint("Try again, or wait longer.")));
-	api_check_floor((int64) after, position.floor);
+	check_floor(receiver, after, position.floor);
 	if (position.index > after)
 	{
 		run_query(query, request, after, receiver);
 
 		/* A segment that was emptied meanwhile looks empty to our snapshot, too. */
-		api_check_floor((int64) after, api_floor());
+		check_floor(receiver, after, api_floor());
 	}
 	PopActiveSnapshot();
 	statement_leave(&scope);
@@ -567,6 +578,7 @@ watch(const WatchRequest *request, WatchReceiver *receiver, uint64 epoch,
 		if (receiver->n_rows > 0 || request->timeout_ms == 0)
 			return complete;
 
+		receiver->is_synced = true;
 		statement_pause(receiver->result, &pause);
 		woken = watchers_sleep(&complete, deadline);
 		statement_resume(&pause);

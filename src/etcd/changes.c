@@ -11,6 +11,9 @@
  * A new watcher that begins in the past asks in any case: only the member knows what
  * has been compacted.
  *
+ * A very large revision arrives in parts, which are not kept.  They count as one batch: the
+ * position stays, and the watchers concerned collect their events until the last part.
+ *
  *-------------------------------------------------------------------------
  */
 #include <stdlib.h>
@@ -22,10 +25,12 @@
 #include "protocol/protobuf.h"
 
 #define HISTORY_SESSIONS	2
-#define BATCH_BYTES			(1024 * 1024)
 #define WAIT_MS				5000	/* for a change; then the stream asks again */
 #define KEPT_BYTES			(16 * 1024 * 1024)
 #define RETRY_MS			100
+
+/* Events of incomplete revisions that all watchers together may hold. */
+#define MAX_HELD_BYTES		(256 * 1024 * 1024)
 
 /* Columns of store_internal.etcd_changes(). */
 enum
@@ -50,6 +55,9 @@ static SessionPool *stream_pool;
 static SessionPool *history_pool;
 static Query *stream_query;
 static int64_t position;		/* of the common stream */
+static int64_t part_revision;	/* that it is reading in parts, or 0 */
+static int	part_ordinal;		/* where the next part starts */
+static size_t held_bytes;
 static uint64_t batch_number;
 static Batch *oldest;
 static Batch *newest;
@@ -58,7 +66,7 @@ static RangeNode *level_watchers;
 static int	n_watchers;			/* level or not */
 static int	n_level;
 
-/* the watchers that the present batch is for */
+/* the watchers that the present batch is for; NULL for those that have left */
 static Watcher **touched;
 static size_t n_touched;
 static size_t touched_capacity;
@@ -72,7 +80,7 @@ fall_behind(Watcher *watcher)
 	range_remove(&level_watchers, &watcher->range);
 	n_level--;
 	watcher->state = WATCHER_BEHIND;
-	watcher->position = position;
+	watcher->position = watcher->start > position ? watcher->start - 1 : position;
 }
 
 bool
@@ -141,6 +149,44 @@ complete_until(const PGresult *result)
 	return result_bigint(result, PQntuples(result) - 1, CHANGE_REVISION);
 }
 
+/* Return where the following revision continues; 0 unless the result has a part of it. */
+static int
+next_ordinal(const PGresult *result)
+{
+	return (int) result_bigint(result, PQntuples(result) - 1, CHANGE_KV);
+}
+
+static void
+cancel(Watcher *watcher, int64_t compact_revision)
+{
+	changes_leave(watcher);
+	buffer_free(&watcher->events);
+	watcher_cancel_compacted(watcher, compact_revision);
+}
+
+static void
+set_held_bytes(Watcher *watcher, size_t bytes)
+{
+	held_bytes = held_bytes - watcher->held_bytes + bytes;
+	watcher->held_bytes = bytes;
+}
+
+/*
+ * Send the events that a watcher got from a result, or hold them if their revision continues.
+ * If they do not fit, the client is told to start again after that revision.
+ */
+static void
+send_or_hold(Watcher *watcher, const PGresult *result)
+{
+	bool		is_part = next_ordinal(result) != 0;
+
+	set_held_bytes(watcher, is_part ? watcher->events.length : 0);
+	if (!is_part)
+		watcher_flush(watcher, complete_until(result));
+	else if (held_bytes > MAX_HELD_BYTES)
+		cancel(watcher, complete_until(result) + 2);
+}
+
 /* ------------------------------------------------- watchers that are behind */
 
 static bool
@@ -167,13 +213,20 @@ read_changes(Watcher *watcher, const PGresult *result, int64_t until)
 			change_key(result, row, &key) && has_key(watcher, &key))
 			watcher_add(watcher, result, row);
 	}
-	watcher_flush(watcher, until);
 	watcher->position = until;
+	watcher->ordinal = next_ordinal(result);
+	send_or_hold(watcher, result);
 }
 
 static void
 become_level(Watcher *watcher)
 {
+	/* It cannot join in the middle of a batch that concerns it. */
+	if (watcher->position < part_revision)
+	{
+		watcher->state = WATCHER_BEHIND;
+		return;
+	}
 	if (watcher->start <= watcher->position)
 		watcher->start = watcher->position + 1;
 	watcher->state = WATCHER_LEVEL;
@@ -198,9 +251,7 @@ on_history(void *context, PGresult *result)
 	{
 		const char *detail = PQresultErrorField(result, PG_DIAG_MESSAGE_DETAIL);
 
-		watcher->state = WATCHER_CANCELED;
-		n_watchers--;
-		watcher_cancel_compacted(watcher, detail == NULL ? 0 : strtoll(detail, NULL, 10));
+		cancel(watcher, detail == NULL ? 0 : strtoll(detail, NULL, 10));
 	}
 	PQclear(result);
 }
@@ -222,8 +273,8 @@ read_history(Watcher *watcher)
 		end = NULL;				/* a single key */
 	watcher->state = WATCHER_READING;
 	watcher->query = session_changes(history_pool, watcher->position, range->key,
-									 range->key_length, end, end_length, BATCH_BYTES, 0,
-									 on_history, watcher);
+									 range->key_length, end, end_length,
+									 ETCD_CHANGES_FROM(watcher->ordinal), 0, on_history, watcher);
 }
 
 void
@@ -233,7 +284,8 @@ changes_resume(Watcher *watcher)
 
 	if (watcher->state != WATCHER_BEHIND || watcher_is_full(watcher))
 		return;
-	if (watcher->position < position && (oldest == NULL || watcher->position < oldest->after))
+	if (watcher->ordinal != 0 ||
+		(watcher->position < position && (oldest == NULL || watcher->position < oldest->after)))
 	{
 		read_history(watcher);
 		return;
@@ -260,6 +312,7 @@ changes_follow(Watcher *watcher)
 		while (oldest != NULL)
 			drop_oldest();
 		position = newest_revision;
+		part_revision = part_ordinal = 0;
 		read_stream();
 	}
 	if (watcher->asked_start == 0)
@@ -276,6 +329,10 @@ changes_follow(Watcher *watcher)
 void
 changes_leave(Watcher *watcher)
 {
+	for (size_t i = 0; i < n_touched && watcher->batch == batch_number && part_revision != 0; i++)
+		if (touched[i] == watcher)
+			touched[i] = NULL;
+	set_held_bytes(watcher, 0);
 	if (watcher->state == WATCHER_LEVEL)
 		fall_behind(watcher);
 	if (watcher->query != NULL)
@@ -327,8 +384,13 @@ on_match(RangeNode *node, void *context)
 static void
 distribute(const PGresult *result, int64_t until)
 {
-	batch_number++;
-	n_touched = 0;
+	if (part_revision == 0)
+	{
+		batch_number++;
+		n_touched = 0;
+	}
+	part_ordinal = next_ordinal(result);
+	part_revision = part_ordinal == 0 ? 0 : until + 1;
 	for (int row = 0; row < PQntuples(result) - 1; row++)
 	{
 		Change		change = {result, row, result_bigint(result, row, CHANGE_REVISION)};
@@ -341,10 +403,13 @@ distribute(const PGresult *result, int64_t until)
 	{
 		Watcher    *watcher = touched[i];
 
-		if (watcher->is_skipping)
+		if (watcher != NULL && watcher->is_skipping)
+		{
 			fall_behind(watcher);
-		else
-			watcher_flush(watcher, until);
+			touched[i] = NULL;
+		}
+		else if (watcher != NULL)
+			send_or_hold(watcher, result);
 	}
 }
 
@@ -355,6 +420,10 @@ distribute(const PGresult *result, int64_t until)
 static void
 skip_to_present(void)
 {
+	for (size_t i = 0; i < n_touched && part_revision != 0; i++)
+		if (touched[i] != NULL)
+			cancel(touched[i], part_revision + 1);
+	part_revision = part_ordinal = 0;
 	while (level_watchers != NULL)
 		fall_behind((Watcher *) level_watchers);
 	while (oldest != NULL)
@@ -373,13 +442,19 @@ on_stream(void *context, PGresult *result)
 	if (PQresultStatus(result) == PGRES_TUPLES_OK && PQntuples(result) > 0)
 	{
 		int64_t		until = complete_until(result);
+		bool		is_whole = part_revision == 0;
 
 		has_logged_error = false;
-		if (until > position)
+		distribute(result, until);
+		if (until > position && part_revision == 0)
 		{
-			distribute(result, until);
-			keep_batch(result, until);
-			result = NULL;
+			while (!is_whole && oldest != NULL)
+				drop_oldest();
+			if (is_whole)
+			{
+				keep_batch(result, until);
+				result = NULL;
+			}
 			position = until;
 			if (until > member.revision)
 				member.revision = until;
@@ -403,7 +478,8 @@ static void
 read_stream(void)
 {
 	if (stream_query == NULL && n_watchers > 0)
-		stream_query = session_changes(stream_pool, position, NULL, 0, NULL, 0, BATCH_BYTES,
+		stream_query = session_changes(stream_pool, part_revision ? part_revision - 1 : position,
+									   NULL, 0, NULL, 0, ETCD_CHANGES_FROM(part_ordinal),
 									   WAIT_MS, on_stream, NULL);
 }
 

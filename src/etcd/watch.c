@@ -559,7 +559,7 @@ static bool
 has_all(const Watcher *watcher)
 {
 	return watcher->state == WATCHER_LEVEL && watcher->start <= changes_position() + 1 &&
-		watcher->asked_start <= changes_position();
+		watcher->asked_start <= changes_position() && watcher->events.length == 0;
 }
 
 /* Note which revision a stream wants to hear of; 0: none. */

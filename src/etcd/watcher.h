@@ -42,6 +42,8 @@ typedef struct Watcher
 	WatcherState state;
 	int64_t		start;			/* changes before this revision are not for it */
 	int64_t		position;		/* unless level: it has everything up to here */
+	int			ordinal;		/* and the events of the next revision before this one */
+	size_t		held_bytes;		/* of its events that await the rest of their revision */
 	Query	   *query;
 	uint64_t	batch;			/* the last one that had a change for it */
 	bool		is_skipping;	/* that one: it has no room */

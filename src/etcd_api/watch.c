@@ -6,6 +6,14 @@
  * Like store.watch(): a call reads the history after a revision, or waits for the
  * first change.  Nothing is kept between calls.
  *
+ * etcd never cancels a synced watcher, and compacts only when it is told to.  Two rules
+ * approximate that.  The change feed, by which store-etcd serves its synced watchers, ignores
+ * compactions while the rows exist.  And any other watcher may skip history that retention
+ * has discarded, if its range provably did not change there.
+ *
+ * One revision can have a million events.  A caller that passes a negative max_bytes gets such
+ * a revision in parts; see ETCD_CHANGES_FROM().
+ *
  * Copyright (c) 2026, store contributors
  *
  *-------------------------------------------------------------------------
@@ -23,9 +31,12 @@
 #include "ipc/watchers.h"
 #include "storage/event_history.h"
 #include "storage/key_request.h"
+#include "storage/key_tombstones.h"
+#include "storage/lmgr.h"
 #include "storage/segment_ring.h"
 #include "storage/table_writer.h"
 #include "utils/builtins.h"
+#include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
 STORE_FUNCTION(store_etcd_changes);
@@ -33,14 +44,23 @@ STORE_FUNCTION(store_etcd_changes);
 /* Rows that are fetched at a time. */
 #define FETCH_ROWS	256
 
+/* In parts, a result ends between revisions at the first size, and within one at the second. */
+#define BATCH_BYTES	(1024 * 1024)
+#define PART_BYTES	(4 * 1024 * 1024)
+
 typedef struct ChangesRequest
 {
 	int64		after;
+	KeyRange	range;
+	bool		is_feed;		/* it waits for changes of all keys */
 	Datum		key;			/* with no key: all */
 	Datum		end;			/* the first behind the range; with none: it is open */
 	bool		has_key;
 	bool		has_end;
 	int64		max_bytes;		/* 0: no limit */
+	bool		in_parts;
+	int32		ordinal;		/* events of revision after + 1 to skip */
+	int32		next_ordinal;	/* the same for the next call */
 	long		timeout_ms;
 	int64		floor;			/* what was before a change up to here is hidden */
 } ChangesRequest;
@@ -59,7 +79,7 @@ static const char changes_query[] =
 	" coalesce(k.create_revision, n.previous_create_revision),"
 	" coalesce(k.version, n.previous_version), coalesce(k.lease, n.previous_lease),"
 	BEFORE("value") "," BEFORE("create_revision") "," BEFORE("mod_revision") ","
-	BEFORE("version") "," BEFORE("lease")
+	BEFORE("version") "," BEFORE("lease") ", e.ordinal"
 	" FROM %1$s AS e"
 	" LEFT JOIN store.keys AS k ON k.key OPERATOR(pg_catalog.=) e.key"
 	" AND k.mod_revision OPERATOR(pg_catalog.=) e.revision"
@@ -76,7 +96,7 @@ static const char changes_query[] =
 	" AND first.key OPERATOR(pg_catalog.=) e.key"
 	" AND first.revision OPERATOR(pg_catalog.=) e.revision"
 	" ORDER BY first.ordinal USING OPERATOR(pg_catalog.<) LIMIT 1) AS f ON true"
-	" WHERE e.revision OPERATOR(pg_catalog.>) $1"
+	" WHERE (e.revision, e.ordinal) OPERATOR(pg_catalog.>=) ($1, $4)"
 	" AND ($2 IS NULL OR e.key OPERATOR(pg_catalog.>=) $2)"
 	" AND ($3 IS NULL OR e.key OPERATOR(pg_catalog.<) $3)"
 	" ORDER BY e.revision USING OPERATOR(pg_catalog.<), e.ordinal USING OPERATOR(pg_catalog.<)";
@@ -91,7 +111,8 @@ enum
 	CHANGE_VERSION,
 	CHANGE_LEASE,
 	CHANGE_PREVIOUS,			/* value, create, mod, version, lease */
-	CHANGE_COLUMNS = CHANGE_PREVIOUS + 5
+	CHANGE_ORDINAL = CHANGE_PREVIOUS + 5,
+	CHANGE_COLUMNS
 };
 
 static Bytes
@@ -185,7 +206,7 @@ static SPIPlanPtr
 prepare_query(int segment)
 {
 	static SPIPlanPtr plans[HISTORY_SEGMENTS + 1];
-	Oid			types[] = {INT8OID, BYTEAOID, BYTEAOID};
+	Oid			types[] = {INT8OID, BYTEAOID, BYTEAOID, INT4OID};
 	const char *table = segment == HISTORY_SEGMENTS ? "store.key_events" :
 		psprintf("store.key_events_%d", segment);
 
@@ -199,15 +220,32 @@ prepare_query(int segment)
 	return plans[segment];
 }
 
+/* Tell whether a result of this size is full.  Within a revision, note where to continue. */
+static bool
+ends_before(ChangesRequest *request, const Datum *row, int64 size, int64 *last)
+{
+	if (DatumGetInt64(row[CHANGE_REVISION]) != *last)
+		return request->max_bytes > 0 && size >= request->max_bytes;
+	if (!request->in_parts || size < PART_BYTES)
+		return false;
+	request->next_ordinal = DatumGetInt32(row[CHANGE_ORDINAL]);
+	(*last)--;
+	return true;
+}
+
 /*
  * Return the changes after a revision, as the active snapshot sees them.  False if the
  * limit came first; *last is the revision up to which they are complete then.
  */
 static bool
-return_changes(const ChangesRequest *request, int64 after, ReturnSetInfo *result, int64 *last)
+return_changes(ChangesRequest *request, int64 after, ReturnSetInfo *result, int64 *last)
 {
-	Datum		args[] = {Int64GetDatum(after), request->key, request->end};
-	char		nulls[] = {' ', request->has_key ? ' ' : 'n', request->has_end ? ' ' : 'n', '\0'};
+	Datum		args[] = {
+		Int64GetDatum(after + 1), request->key, request->end, Int32GetDatum(request->ordinal)
+	};
+	char		nulls[] = {' ', request->has_key ? ' ' : 'n', request->has_end ? ' ' : 'n', ' '};
+	MemoryContext row_context = AllocSetContextCreate(CurrentMemoryContext, "store etcd change",
+													  ALLOCSET_DEFAULT_SIZES);
 	int64		size = 0;
 	bool		is_complete = true;
 	Portal		portal;
@@ -220,48 +258,128 @@ return_changes(const ChangesRequest *request, int64 after, ReturnSetInfo *result
 		{
 			Datum		row[CHANGE_COLUMNS];
 			bool		isnull[CHANGE_COLUMNS];
+			MemoryContext caller;
 
 			heap_deform_tuple(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, row, isnull);
-			is_complete = request->max_bytes == 0 || size < request->max_bytes ||
-				DatumGetInt64(row[CHANGE_REVISION]) == *last;
+			is_complete = !ends_before(request, row, size, last);
 			if (!is_complete)
 				break;
 			*last = DatumGetInt64(row[CHANGE_REVISION]);
-			size += return_change(result, request->floor, row, isnull);
+			caller = MemoryContextSwitchTo(row_context);
+			size += (int64) return_change(result, request->floor, row, isnull);
+			MemoryContextSwitchTo(caller);
+			MemoryContextReset(row_context);
 		}
+		SPI_freetuptable(SPI_tuptable);
 	} while (SPI_processed == FETCH_ROWS && is_complete);
 	SPI_cursor_close(portal);
 	return is_complete;
 }
 
-static void
-check_after(int64 after, const AppliedPosition *position)
+/* What the keys of a range at the compaction revision show of the changes before it. */
+typedef struct Evidence
 {
-	if (after + 1 < (int64) position->key_floor)
+	int64		after;
+	bool		has_keys;
+	bool		has_lost_put;
+	Bytes		first_put;		/* the key that was put at after + 1, if any */
+} Evidence;
+
+static bool
+examine_key(void *arg, const KeyValue *kv)
+{
+	Evidence   *evidence = arg;
+
+	evidence->has_keys = true;
+	if (kv->mod_revision - 1 == evidence->after && evidence->first_put.length == 0)
+		evidence->first_put = bytes_copy(kv->key, GetMemoryChunkContext(evidence));
+	else if (kv->mod_revision > evidence->after)
+		evidence->has_lost_put = true;
+	return !evidence->has_lost_put;
+}
+
+static bool
+return_put(void *arg, const KeyValue *kv)
+{
+	ReturnSetInfo *result = arg;
+	Datum		values[] = {Int64GetDatum(kv->mod_revision), BoolGetDatum(false), encode_key(kv), 0};
+	bool		isnull[] = {false, false, false, true};
+
+	tuplestore_putvalues(result->setResult, result->setDesc, values, isnull);
+	return false;
+}
+
+/*
+ * Try to prove that a watcher misses nothing if it continues after the compaction revision.
+ *
+ * A client that has seen no event resumes at the revision of its creation, which is often a put
+ * of the watched key.  No other version can precede that one, so the key stands in for its event.
+ */
+static bool
+skip_discarded(const ChangesRequest *request, ReturnSetInfo *result)
+{
+	AppliedPosition position;
+	KeyStore   *keys = etcd_open_reader(GetActiveSnapshot(), &position);
+	Evidence   *evidence = palloc0(sizeof(Evidence));
+	KeyRange	first = {.end = {"", 0}};
+	bool		proven;
+
+	evidence->after = request->after;
+	key_store_scan(keys, &request->range, key_store_floor(keys), false, examine_key, evidence);
+	first.key = evidence->first_put;
+	proven = !evidence->has_lost_put &&
+		((request->range.end.length == 0 && evidence->has_keys && first.key.length == 0) ||
+		 key_tombstones_exclude(GetActiveSnapshot(), &request->range, request->after));
+	if (proven && first.key.length > 0)
+		key_store_scan(keys, &first, key_store_floor(keys), true, return_put, result);
+	key_store_close(keys);
+	return proven;
+}
+
+/* Return the revision after which to read the history.  ERROR if changes may be missing. */
+static int64
+find_start(const ChangesRequest *request, const AppliedPosition *position, ReturnSetInfo *result)
+{
+	int64		after = request->after;
+	int64		compacted = (int64) position->key_floor;
+	bool		by_client = position->key_floor > position->floor;
+	bool		rows_exist = after >= Min(compacted, (int64) position->floor) ||
+		history_is_complete(HISTORY_OF_KEYS, (uint64) after);
+
+	if (rows_exist && (request->is_feed || after >= compacted - 1))
+		return after;
+
+	/* The detail is the revision at which the client may start again. */
+	if (by_client || request->is_feed || request->ordinal > 0 || !skip_discarded(request, result))
 		ereport(ERROR,
 				(errcode(ERRCODE_STORE_GONE),
 				 errmsg("%s", ETCD_COMPACTED.message),
-				 errdetail(UINT64_FORMAT, position->key_floor)));
+				 errdetail(INT64_FORMAT, Max(compacted, after + 2))));
+	return compacted;
 }
 
 /* Read changes.  Returns the revision up to which the answer is complete. */
 static int64
-read_changes(ChangesRequest *request, int64 after, ReturnSetInfo *result)
+read_changes(ChangesRequest *request, ReturnSetInfo *result)
 {
 	StatementScope scope;
 	AppliedPosition position;
-	int64		last = after;
+	int64		last;
 	int			level;
 
 	statement_enter(&scope);
+
+	/* TRUNCATE ignores snapshots, so lock the segments first. */
+	for (int i = 0; i < HISTORY_SEGMENTS; i++)
+		LockRelationOid(segment_oid("key_events", i), AccessShareLock);
 	PushActiveSnapshot(GetLatestSnapshot());
 	position = state_machine_position(GetActiveSnapshot());
-	check_after(after, &position);
-	request->floor = (int64) position.key_floor;
-	if ((int64) position.key_revision > after)
+	last = find_start(request, &position, result);
+	request->floor = request->is_feed ? 0 : (int64) position.key_floor;
+	if ((int64) position.key_revision > last)
 	{
 		level = api_open_queries();
-		if (return_changes(request, after, result, &last))
+		if (return_changes(request, last, result, &last))
 			last = (int64) position.key_revision;
 		api_close_queries(level);
 	}
@@ -275,9 +393,9 @@ read_or_wait(ChangesRequest *request, ReturnSetInfo *result)
 {
 	uint64		deadline = monotonic_ms() + request->timeout_ms;
 	uint64		known = pg_atomic_read_u64(&progress->applied_index);
-	int64		complete = read_changes(request, request->after, result);
+	int64		complete = read_changes(request, result);
 
-	while (complete == request->after && request->timeout_ms > 0)
+	while (complete == request->after && request->next_ordinal == 0 && request->timeout_ms > 0)
 	{
 		StatementPause pause;
 		bool		woken;
@@ -287,7 +405,7 @@ read_or_wait(ChangesRequest *request, ReturnSetInfo *result)
 		statement_resume(&pause);
 		if (!woken)
 			break;
-		complete = read_changes(request, request->after, result);
+		complete = read_changes(request, result);
 	}
 	return complete;
 }
@@ -295,10 +413,10 @@ read_or_wait(ChangesRequest *request, ReturnSetInfo *result)
 static void
 parse_arguments(FunctionCallInfo fcinfo, ChangesRequest *request)
 {
-	KeyRange	range = {.end = {"", 0}};
+	KeyRange	range = {{"", 1}, {"", 1}};
 
 	memset(request, 0, sizeof(*request));
-	request->after = PG_ARGISNULL(0) ? 0 : PG_GETARG_INT64(0);
+	request->after = PG_ARGISNULL(0) ? 0 : Max(PG_GETARG_INT64(0), 0);
 	request->has_key = !PG_ARGISNULL(1);
 	if (request->has_key)
 	{
@@ -309,8 +427,17 @@ parse_arguments(FunctionCallInfo fcinfo, ChangesRequest *request)
 	}
 	etcd_check_watch(request->has_key ? &range : NULL);
 	request->max_bytes = PG_ARGISNULL(3) ? 0 : PG_GETARG_INT32(3);
+	request->in_parts = request->max_bytes < 0;
+	if (request->in_parts)
+	{
+		/* The last part ends with its revision. */
+		request->ordinal = (int32) ETCD_CHANGES_FROM(request->max_bytes);
+		request->max_bytes = request->ordinal > 0 ? 1 : BATCH_BYTES;
+	}
 	if (!PG_ARGISNULL(4))
 		request->timeout_ms = api_interval_ms(PG_GETARG_INTERVAL_P(4), "timeout");
+	request->range = range;
+	request->is_feed = !request->has_key && request->timeout_ms > 0;
 }
 
 Datum
@@ -343,6 +470,8 @@ store_etcd_changes(PG_FUNCTION_ARGS)
 	owner_leave(&scope);
 
 	values[0] = Int64GetDatum(complete);
+	values[2] = DirectFunctionCall1(int4send, Int32GetDatum(request.next_ordinal));
+	isnull[2] = request.next_ordinal == 0;
 	tuplestore_putvalues(result->setResult, result->setDesc, values, isnull);
 	return (Datum) 0;
 }

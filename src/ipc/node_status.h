@@ -203,6 +203,9 @@ typedef struct SharedProgress
 	pg_atomic_uint64 floor;
 	pg_atomic_uint64 history_gone;
 
+	/* By HistoryKind: all events from this index on are present; 0: unknown. */
+	pg_atomic_uint64 history_complete[2];
+
 	/*
 	 * All that waited for an entry up to answered_index have been told; apply
 	 * worker.  One that ended between applying and answering leaves writes

@@ -79,6 +79,13 @@ typedef enum EtcdCode
 #define ETCD_REQUEST_BYTES_LIMIT	(10 * 1024 * 1024)
 #define ETCD_GRPC_OVERHEAD_BYTES	(512 * 1024)
 
+/*
+ * As max_bytes of store_internal.etcd_changes(): start at this event of the first revision, and
+ * split very large revisions.  The last row of a part has the next event's ordinal in "kv", as a
+ * big-endian integer.  (No argument was added, so that it works with the SQL objects of 0.1.)
+ */
+#define ETCD_CHANGES_FROM(ordinal)	(-1 - (ordinal))
+
 /* Protobuf field numbers that both programs use, as PB_<message>_<field>. */
 enum
 {

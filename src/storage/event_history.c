@@ -115,6 +115,24 @@ history_hold(uint64 floor)
 	return pg_atomic_read_u64(&progress->history_gone) <= floor;
 }
 
+bool
+history_is_complete(HistoryKind kind, uint64 after)
+{
+	uint64		from = pg_atomic_read_u64(&progress->history_complete[kind]);
+
+	return from != 0 && from <= after + 1;
+}
+
+void
+history_note_gap(HistoryKind kind, uint64 upto)
+{
+	pg_atomic_uint64 *complete = &progress->history_complete[kind];
+	uint64		from = pg_atomic_read_u64(complete);
+
+	while (from <= upto && !pg_atomic_compare_exchange_u64(complete, &from, upto + 1))
+		continue;
+}
+
 /* ------------------------------------------------------------------------
  * Adding events
  * ------------------------------------------------------------------------
@@ -236,6 +254,7 @@ history_sweep(uint64 floor)
 			continue;
 		if (segment->last > pg_atomic_read_u64(&progress->history_gone))
 			pg_atomic_write_u64(&progress->history_gone, segment->last);
+		history_note_gap((HistoryKind) (i / HISTORY_SEGMENTS), segment->last);
 		segment_empty(&history->ring, segment);
 	}
 }

@@ -77,6 +77,14 @@ extern void history_end(void);
 extern bool history_hold(uint64 floor);
 
 /*
+ * Tell whether this member still has every event after an index, even one below the floor.
+ * A running watch uses this to outlast a compaction.  Ask after reading, or with the segments
+ * locked and the snapshot taken: gaps are noted before the rows go.
+ */
+extern bool history_is_complete(HistoryKind kind, uint64 after);
+extern void history_note_gap(HistoryKind kind, uint64 upto);
+
+/*
  * Empty the segments at or below the floor that no session is reading; their
  * indexes are published (progress->history_gone) before the rows go.  Says
  * with history_is_waste() whether there are any.

@@ -26,6 +26,7 @@
 #include "storage/event_history.h"
 #include "storage/key_identity.h"
 #include "storage/key_request.h"
+#include "storage/key_tombstones.h"
 #include "storage/lease_store.h"
 #include "resource/owners.h"
 #include "resource/resource.h"
@@ -134,6 +135,8 @@ begin_with(const AppliedPosition *position)
 	digest = position->digest;
 	key_revision = position->key_revision;
 	key_floor = position->key_floor;
+	history_note_gap(HISTORY_OF_RESOURCES, floor_index);
+	history_note_gap(HISTORY_OF_KEYS, Min(key_floor, floor_index));
 }
 
 AppliedPosition
@@ -698,6 +701,8 @@ compact(const Command *command, uint64 index, Outcome *outcome)
 		return;
 	}
 	outcome->op = OUTCOME_NOOP;
+	if (Min(revision, key_revision) > floor_index)
+		key_tombstones_add(command->version, (int64) Min(key_floor, floor_index), (int64) revision);
 	if (revision > floor_index)
 		raise_key_floor(revision);
 	floor_index = Max(floor_index, revision);

@@ -228,6 +228,7 @@ resources_sleep_ms(void)
 #define MAX_IDLE_MS	60000
 
 static uint64 history_tended_ms;
+static uint64 history_tended_floor;
 static bool history_changed = true; /* since then; or nothing is known yet */
 
 static long
@@ -284,17 +285,19 @@ tend_history(bool active)
 	history_tended_ms = now_ms;
 	history_changed = false;
 
-	if (history_is_waste(floor))
+	/* Rows outlast the floor by one round, in which running watches read them. */
+	if (history_is_waste(history_tended_floor))
 	{
 		Oid			held;
 
 		worker_begin("emptying segments of the history");
-		history_sweep(floor);
-		held = history_held_segment(floor);
+		history_sweep(history_tended_floor);
+		held = history_held_segment(history_tended_floor);
 		if (OidIsValid(held))
 			lock_conflict_stop_users(held);
 		worker_commit();
 	}
+	history_tended_floor = floor;
 	if (has_history())
 	{
 		uint64		wanted;
