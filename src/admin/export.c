@@ -18,6 +18,7 @@
  */
 #include "api/api.h"
 #include "etcd_api/call.h"
+#include "api/disk_full.h"
 #include "api/row_builder.h"
 #include "api/write.h"
 
@@ -252,6 +253,7 @@ import_key(FunctionCallInfo fcinfo, Jsonb *object)
 	}
 	else
 	{
+		api_require_space(COMMAND_KEYS);
 		answer = put_key(&key);
 		if (answer.data[0] == ETCD_NOT_FOUND && key.lease != 0)
 		{

@@ -11,7 +11,6 @@
 #include "etcd_api/call.h"
 
 #include "access/htup_details.h"
-#include "api/disk_full.h"
 #include "api/write.h"
 #include "catalog/pg_class.h"
 #include "ipc/node_status.h"
@@ -180,12 +179,24 @@ call_write(EtcdCall *call, KeyMethod method, Bytes request)
 	api_check_write("store_internal.etcd_call()");
 	if (etcd_is_too_large(request))
 		return &ETCD_TOO_LARGE;
-	if (call->needs_space)
-		api_require_space(command.op);
+	call->key_method = method;
 	command.key_request = request;
 	initStringInfo(&call->command);
 	api_encode(&command, &call->command);
 	return NULL;
+}
+
+const EtcdError *
+call_write_record(EtcdCall *call, const char *section, Bytes name, Bytes value, Bytes response)
+{
+	StringInfoData request;
+
+	initStringInfo(&request);
+	response_bytes(&request, PB_RECORD_SECTION, bytes_from_string(section));
+	response_bytes(&request, PB_RECORD_NAME, name);
+	response_bytes(&request, PB_RECORD_VALUE, value);
+	response_bytes(&request, PB_RECORD_RESPONSE, response);
+	return call_write(call, KEY_RECORD, (Bytes) {request.data, request.len});
 }
 
 void

@@ -45,6 +45,7 @@ typedef struct EtcdView
 	Snapshot	snapshot;
 	AppliedPosition position;
 	bool		is_linearizable;
+	bool		has_no_alarms;	/* an earlier call found none */
 } EtcdView;
 
 /* A decoded request.  The method determines which member is valid. */
@@ -64,11 +65,11 @@ typedef struct EtcdCall
 	const char *method;
 	Bytes		request;
 	EtcdRequest decoded;
-	bool		needs_space;	/* its write is refused while disk space is low */
 	const char *role;			/* its name, or a token; "": a client without credentials */
 	Oid			judged;			/* the role that this is; set by etcd_perform() */
 	EtcdView   *view;
 	StringInfoData command;		/* that it comes to, as the raft worker takes it */
+	KeyMethod	key_method;		/* of that command */
 	bool		may_take_long;	/* though its command is short */
 	Datum		answer;			/* bytea; 0: there is none before the command is applied */
 	struct LeaseQuery *lease;	/* if set, etcd_lease_finish() makes the answer */
@@ -101,6 +102,10 @@ extern bool etcd_is_too_large(Bytes request);
 
 /* Encode the call's command.  The batch submits it, and answers once it is applied. */
 extern const EtcdError *call_write(EtcdCall *call, KeyMethod method, Bytes request);
+
+/* Do so for a KEY_RECORD command.  The caller has checked for protocol version 2. */
+extern const EtcdError *call_write_record(EtcdCall *call, const char *section, Bytes name,
+										  Bytes value, Bytes response);
 
 /*
  * Carry out a call by itself, and return its answer: a bytea that begins with an EtcdCode, after

@@ -18,6 +18,7 @@
 #include "ipc/node_status.h"
 #include "miscadmin.h"
 #include "port/pg_crc32c.h"
+#include "storage/cluster_data.h"
 #include "storage/row_policy.h"
 #include "transport/peer_query.h"
 #include "utils/builtins.h"
@@ -31,8 +32,9 @@ STORE_FUNCTION(store_raft_client_urls);
 /* Clients ask for the version to know what the server can do. */
 #define ETCD_VERSION	"3.6.0"
 
-/* A member that does not answer in this time is listed without its URLs. */
+/* A member that does not answer in this time is listed with the URLs that it published. */
 #define URLS_TIMEOUT_MS	1000
+#define URLS_SECTION	"client_urls"
 
 /* The size of the database is measured so often at the most: each file of it is looked at. */
 #define SIZE_INTERVAL_MS	1000
@@ -117,6 +119,37 @@ store_raft_client_urls(PG_FUNCTION_ARGS)
 	PG_RETURN_TEXT_P(cstring_to_text(urls));
 }
 
+static Bytes
+record_name(uint64 member)
+{
+	return bytes_from_string(psprintf(UINT64_FORMAT, member));
+}
+
+static const char *
+published_urls(uint64 member)
+{
+	Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());
+	Bytes		urls;
+	bool		found = cluster_data_get(snapshot, URLS_SECTION, record_name(member), &urls);
+
+	UnregisterSnapshot(snapshot);
+	return found ? pnstrdup(urls.data, urls.length) : "";
+}
+
+/* Replicate this member's client URLs if they have changed, for the times when it is down. */
+const EtcdError *
+etcd_publish_urls(EtcdCall *call, StringInfo buf)
+{
+	NodeStatus *node = status_copy();
+	const char *urls = own_client_urls();
+
+	if (status_version() < 2 || node->leader == 0 || urls == NULL ||
+		strcmp(urls, published_urls(node->node_id)) == 0)
+		return NULL;
+	return call_write_record(call, URLS_SECTION, record_name(node->node_id),
+							 bytes_from_string(urls), bytes_from_string(""));
+}
+
 static const char *
 client_urls_of(const NodeStatus *node, const Member *member)
 {
@@ -127,7 +160,7 @@ client_urls_of(const NodeStatus *node, const Member *member)
 		return own_client_urls();
 	rows = peer_try(member->conninfo, URLS_TIMEOUT_MS, "SELECT store_internal.raft_client_urls()", 0, NULL,
 					&problem);
-	return rows == NULL ? NULL : peer_value(rows, 0);
+	return rows == NULL ? published_urls(member->id) : peer_value(rows, 0);
 }
 
 const EtcdError *
@@ -194,56 +227,6 @@ etcd_move_leader(EtcdCall *call, StringInfo buf)
  * ------------------------------------------------------------------------
  */
 
-/* As etcd numbers them; the names are for people. */
-typedef enum Alarm
-{
-	ALARM_NONE,
-	ALARM_NO_SPACE,
-	ALARM_CORRUPT
-} Alarm;
-
-static const char *const alarm_names[] = {"NONE", "NOSPACE", "CORRUPT"};
-
-/* Tell whether there is reason for this alarm.  Of other members only the leader knows. */
-static bool
-has_alarm(const NodeStatus *node, const MemberStatus *member, Alarm alarm)
-{
-	if (alarm == ALARM_NO_SPACE)
-		return member->low_on_disk;
-	return member->member.id == node->node_id &&
-		pg_atomic_read_u32(&progress->divergence) == DIVERGENCE_FOUND;
-}
-
-/* List the alarms, which begin and end with what they are about, not by clients. */
-const EtcdError *
-etcd_alarm(EtcdCall *call, StringInfo buf)
-{
-	static const EtcdError not_by_clients = {
-		ETCD_UNIMPLEMENTED, "alarms begin and end by themselves; see store.health()"
-	};
-	NodeStatus *node = status_copy();
-	const int64 *fields = call->decoded.numbers;
-
-	if (fields[0] != 0)
-		return &not_by_clients;
-	for (uint32 i = 0; i < node->n_members; i++)
-	{
-		for (Alarm alarm = ALARM_NO_SPACE; alarm <= ALARM_CORRUPT; alarm++)
-		{
-			int			start;
-
-			if (!has_alarm(node, &node->members[i], alarm) ||
-				(fields[2] != ALARM_NONE && fields[2] != (int64) alarm))
-				continue;
-			start = response_begin(buf, 2);
-			response_number(buf, 1, (int64) node->members[i].member.id);
-			response_number(buf, 2, alarm);
-			response_end(buf, start);
-		}
-	}
-	return NULL;
-}
-
 int64
 etcd_database_size(void)
 {
@@ -273,15 +256,7 @@ etcd_tell_status(EtcdCall *call, StringInfo buf)
 	response_number(buf, 7, (int64) pg_atomic_read_u64(&progress->applied_index));
 	if (node->leader == 0)
 		response_string(buf, 8, "etcdserver: no leader");
-	for (uint32 i = 0; i < node->n_members; i++)
-	{
-		for (Alarm alarm = ALARM_NO_SPACE; alarm <= ALARM_CORRUPT; alarm++)
-		{
-			if (has_alarm(node, &node->members[i], alarm))
-				response_string(buf, 8, psprintf("memberID:" UINT64_FORMAT " alarm:%s ",
-												 node->members[i].member.id, alarm_names[alarm]));
-		}
-	}
+	etcd_append_alarm_errors(node, buf);
 	response_number(buf, 9, size);
 	response_number(buf, 10, node->learner);
 	response_string(buf, 11, ETCD_VERSION);

@@ -82,10 +82,29 @@ always(const EtcdRequest *request)
 	return true;
 }
 
+static bool
+has_put(const KeyTxn *txn)
+{
+	for (int i = 0; i < txn->n_success + txn->n_failure; i++)
+	{
+		const KeyOp *op = i < txn->n_success ? &txn->success[i] : &txn->failure[i - txn->n_success];
+
+		if (op->kind == KEY_OP_PUT || (op->kind == KEY_OP_TXN && has_put(op->u.txn)))
+			return true;
+	}
+	return false;
+}
+
+static bool
+if_it_puts(const EtcdRequest *request)
+{
+	return has_put(&request->txn);
+}
+
 static const EtcdMethod methods[] = {
 	{"KV/Range", decode_range, authorize_range, etcd_range},
 	{"KV/Put", decode_put, authorize_put, etcd_put, always},
-	{"KV/Txn", decode_txn, authorize_txn, etcd_txn, always},
+	{"KV/Txn", decode_txn, authorize_txn, etcd_txn, if_it_puts},
 	{"KV/DeleteRange", decode_delete, authorize_delete, etcd_delete_range},
 	{"KV/Compact", decode_numbers, authorize_all, etcd_compact},
 
@@ -102,7 +121,7 @@ static const EtcdMethod methods[] = {
 	{"Cluster/MemberList", NULL, authorize_reader, etcd_member_list, NULL, EXEMPT_ANONYMOUS},
 
 	{"Maintenance/Status", NULL, authorize_reader, etcd_tell_status},
-	{"Maintenance/Alarm", decode_numbers, authorize_reader, etcd_alarm},
+	{"Maintenance/Alarm", decode_numbers, authorize_alarm, etcd_alarm},
 	{"Maintenance/Defragment", NULL, authorize_all, NULL},	/* left to autovacuum */
 	{"Maintenance/Hash", NULL, authorize_read_all, etcd_hash},
 	{"Maintenance/HashKV", decode_numbers, authorize_read_all, etcd_hash_kv},
@@ -115,6 +134,7 @@ static const EtcdMethod methods[] = {
 
 	/* For store-etcd itself; clients cannot name these. */
 	{"Endpoint/Report", NULL, authorize_reader, etcd_report},
+	{"Endpoint/Publish", NULL, authorize_reader, etcd_publish_urls},
 	{"Endpoint/Metrics", NULL, authorize_reader, etcd_metrics},
 };
 
@@ -166,10 +186,11 @@ execute(const EtcdMethod *method, EtcdCall *call)
 
 	call->answer = (Datum) 0;
 	call->command.len = 0;
-	call->needs_space = method->needs_space && method->needs_space(&call->decoded);
 	initStringInfo(&buf);
 	owner_enter(&scope);
 	error = method->execute ? method->execute(call, &buf) : NULL;
+	if (error == NULL && call->command.len > 0)
+		error = etcd_check_alarms(call, method->needs_space && method->needs_space(&call->decoded));
 	if (error == NULL && call->answer == (Datum) 0 && call->command.len == 0 && !call->lease)
 		call->answer = etcd_make_answer(NULL, etcd_revision(), (Bytes) {buf.data, buf.len});
 	owner_leave(&scope);

@@ -9,6 +9,7 @@
 #define STORE_ETCD_METHODS_H
 
 #include "etcd_api/call.h"
+#include "ipc/node_status.h"
 
 /* Authorize a call, then answer it or encode its command.  ERROR if this member cannot. */
 extern void etcd_perform(EtcdCall *call);
@@ -33,6 +34,16 @@ extern EtcdExecute etcd_lease_list;
 /* Answer the calls of a batch that need the lease clock, with one request to the leader. */
 extern void etcd_lease_finish(EtcdCall *calls, int n);
 
+/* alarm.c */
+extern EtcdAuthorize authorize_alarm;
+extern EtcdExecute etcd_alarm;
+
+/* Return NULL, or the error by which an alarm refuses the call's command. */
+extern const EtcdError *etcd_check_alarms(EtcdCall *call, bool needs_space);
+
+/* Append the alarms that affect this member to a StatusResponse. */
+extern void etcd_append_alarm_errors(const NodeStatus *node, StringInfo buf);
+
 /* metrics.c */
 extern EtcdExecute etcd_report;
 extern EtcdExecute etcd_metrics;
@@ -41,7 +52,7 @@ extern EtcdExecute etcd_metrics;
 extern EtcdExecute etcd_member_list;
 extern EtcdExecute etcd_move_leader;
 extern EtcdExecute etcd_tell_status;
-extern EtcdExecute etcd_alarm;
+extern EtcdExecute etcd_publish_urls;
 extern EtcdExecute etcd_hash;
 extern EtcdExecute etcd_hash_kv;
 

@@ -16,6 +16,7 @@
 #include "storage/key_request.h"
 #include "common/int.h"
 #include "nodes/pg_list.h"
+#include "storage/cluster_data.h"
 #include "storage/lease_store.h"
 #include "utils/memutils.h"
 
@@ -491,6 +492,27 @@ request_expire(KeyStore *store, Bytes message, StringInfo buf)
 	return request_revoke(store, message, buf);
 }
 
+/* Put or delete a record.  The response is empty if there was nothing to delete. */
+static const EtcdError *
+request_record(KeyStore *store, Bytes message, StringInfo buf)
+{
+	ProtobufField fields[PB_RECORD_RESPONSE + 1];
+	bool		is_valid = protobuf_read(message.data, message.length, fields, lengthof(fields));
+	Bytes		section = bytes_copy(field_bytes(&fields[PB_RECORD_SECTION]), CurrentMemoryContext);
+	Bytes		name = field_bytes(&fields[PB_RECORD_NAME]);
+	Bytes		response = field_bytes(&fields[PB_RECORD_RESPONSE]);
+
+	if (!is_valid || key_store_command(store)->version < 2 ||
+		section.length + name.length > CLUSTER_DATA_MAX_NAME)
+		return &ETCD_MALFORMED;
+	if (fields[PB_RECORD_VALUE].length > 0)
+		cluster_data_put(section.data, name, field_bytes(&fields[PB_RECORD_VALUE]));
+	else if (!cluster_data_delete(section.data, name))
+		return NULL;
+	appendBinaryStringInfo(buf, response.data, (int) response.length);
+	return NULL;
+}
+
 const EtcdError *
 key_request_execute(KeyStore *store, KeyMethod method, Bytes request, StringInfo buf,
 					int64 *revision, RangeRest *rest)
@@ -537,6 +559,9 @@ key_request_execute(KeyStore *store, KeyMethod method, Bytes request, StringInfo
 			break;
 		case KEY_LEASE_GRANT:
 			error = request_grant(store, request, buf);
+			break;
+		case KEY_RECORD:
+			error = request_record(store, request, buf);
 			break;
 		case KEY_LEASE_EXPIRE:
 			error = request_expire(store, request, buf);

@@ -28,6 +28,7 @@ typedef enum KeyMethod
 	KEY_LEASE_GRANT = 5,
 	KEY_LEASE_REVOKE = 6,
 	KEY_LEASE_EXPIRE = 20,		/* command version 2: revoke one particular grant */
+	KEY_RECORD = 21,			/* command version 2: change store.cluster_data */
 
 	/* never in the log */
 	KEY_RANGE = 0
@@ -36,6 +37,12 @@ typedef enum KeyMethod
 /* KEY_LEASE_EXPIRE carries a LeaseRevokeRequest with one more field. */
 #define PB_EXPIRE_ID			1
 #define PB_EXPIRE_GRANTED_AT	2
+
+/* KEY_RECORD deletes a record if the value is empty.  The response is given in the request. */
+#define PB_RECORD_SECTION		1
+#define PB_RECORD_NAME			2
+#define PB_RECORD_VALUE			3
+#define PB_RECORD_RESPONSE		4
 
 /*
  * What a member that applies a request hands to the session that waits: where in it the
