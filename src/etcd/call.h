@@ -92,6 +92,7 @@ typedef struct Call
 	Query	   *query;			/* a query under way, or NULL */
 	struct Login *login;		/* a password is being checked, or NULL */
 	struct LockWait *lock;
+	struct Renewal *renewals;
 	struct WatchStream *watch;
 } Call;
 

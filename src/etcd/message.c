@@ -263,7 +263,7 @@ static const Method methods[] = {
 	RPC(Lease, LeaseRevoke, "lease/revoke", lease_id, only_header, WRITES,
 		.other_path = "kv/lease/revoke"),
 	RPC(Lease, LeaseKeepAlive, "lease/keepalive", lease_id, lease_keep_alive_response,
-		.streaming = STREAMS_BOTH, .sharing = SHARES_LEADER),
+		.streaming = STREAMS_BOTH, .kind = METHOD_KEEP_ALIVE),
 	RPC(Lease, LeaseTimeToLive, "lease/timetolive", lease_time_to_live_request,
 		lease_time_to_live_response, .other_path = "kv/lease/timetolive"),
 	RPC(Lease, LeaseLeases, "lease/leases", nothing, lease_leases_response,

@@ -53,6 +53,7 @@ typedef enum MethodKind
 {
 	METHOD_FORWARD,				/* the server, which sends one response per request */
 	METHOD_LOGIN,				/* login.c */
+	METHOD_KEEP_ALIVE,
 	METHOD_WATCH,				/* watch.c */
 	METHOD_HEALTH,				/* probe.c */
 	METHOD_LOCK,				/* this and the rest: lock.c */

@@ -15,6 +15,7 @@
 #include <string.h>
 
 #include "etcd/connection.h"
+#include "etcd/keep_alive.h"
 #include "etcd/lock.h"
 #include "etcd/login.h"
 #include "etcd/loop.h"
@@ -23,10 +24,12 @@
 #include "protocol/protobuf.h"
 
 /* In addition to --sessions, since some are kept idle for status requests and reads. */
-#define EXTRA_SESSIONS		2
+#define EXTRA_SESSIONS		1
 
 /* Answers of one connection that its client has not read; more calls are refused. */
 #define MAX_UNSENT			(256 * 1024 * 1024)
+
+#define PUBLISH_INTERVAL_MS	2000
 
 #define SQLSTATE_LENGTH		5
 
@@ -130,9 +133,29 @@ service_ask_page(Call *call, Sharing sharing, const char *method, const void *re
 							   done, call);
 }
 
+static void
+on_published(void *context, PGresult *result)
+{
+	*(Query **) context = NULL;
+	PQclear(result);
+}
+
+/* Have the member replicate its client URLs if they have changed. */
+static void
+publish_urls(void)
+{
+	static Query *query;
+
+	if (query == NULL && member.has_leader)
+		query = service_query(SHARES_NOTHING, NULL, "Endpoint/Publish", NULL, 0, on_published,
+							  (void *) &query);
+}
+
 void
 service_init(const char *conninfo, int n_sessions)
 {
+	keep_alive_init(conninfo);
+	loop_every(PUBLISH_INTERVAL_MS, publish_urls);
 	pool = session_pool(conninfo, n_sessions + EXTRA_SESSIONS);
 }
 
@@ -208,10 +231,7 @@ on_answer(void *context, PGresult *result)
 	if (rest > 0)
 		return;
 	call->query = NULL;
-	if (call->method->streaming == STREAMS_BOTH)
-		call_continue(call);
-	else
-		call_end(call, ETCD_OK, NULL);
+	call_end(call, ETCD_OK, NULL);
 }
 
 void
@@ -246,6 +266,8 @@ service_message(Call *call, const uint8_t *message, size_t length)
 	if (method->kind == METHOD_FORWARD)
 		service_ask(call, call->role, method->wraps != NULL ? method->wraps : method->name,
 					message, length, NULL);
+	else if (method->kind == METHOD_KEEP_ALIVE)
+		keep_alive_message(call, message, length);
 	else if (method->kind == METHOD_WATCH)
 		watch_message(call, message, length);
 	else if (method->kind == METHOD_LOGIN)
@@ -260,8 +282,8 @@ void
 service_end_of_input(Call *call)
 {
 	/* a watcher goes on; the others have their answer or will get it */
-	if (call->method->streaming == STREAMS_BOTH && call->method->kind == METHOD_FORWARD)
-		call_end(call, ETCD_OK, NULL);
+	if (call->method->kind == METHOD_KEEP_ALIVE)
+		keep_alive_end_of_input(call);
 }
 
 void
@@ -272,6 +294,7 @@ service_close(Call *call)
 		query_forget(call->query);
 		call->query = NULL;
 	}
+	keep_alive_close(call);
 	if (call->login != NULL)
 		login_forget(call->login);
 	if (call->lock != NULL)

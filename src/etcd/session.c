@@ -602,7 +602,7 @@ may_go(const SessionPool *pool, Sharing sharing)
 	if (n_calls[sharing] == 0)
 		return n_idle > 1 || n_ready == 1 || sharing == SHARES_SNAPSHOT || !pool->is_mixed;
 	for (int i = 0; i < N_SHARINGS && pool->is_mixed; i++)
-		n_unserved += n_calls[i] == 0;
+		n_unserved += n_calls[i] == 0 && i != SHARES_LEADER;	/* that has its own pool */
 	return n_idle > n_unserved &&
 		(sharing == SHARES_COMMIT || max_shared[sharing] == 1 ||
 		 pool->queues[sharing].length >= n_calls[sharing]);
