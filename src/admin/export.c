@@ -254,6 +254,7 @@ import_key(FunctionCallInfo fcinfo, Jsonb *object)
 	else
 	{
 		api_require_space(COMMAND_KEYS);
+		(void) call_api("Import/Note", &request);	/* denied to a role that imports a part */
 		answer = put_key(&key);
 		if (answer.data[0] == ETCD_NOT_FOUND && key.lease != 0)
 		{

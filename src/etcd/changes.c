@@ -8,8 +8,8 @@
  * latest of them are kept for a while, so that a watcher that fell behind by little
  * becomes level again without asking the member; the others ask for their range.
  *
- * A new watcher that begins in the past asks in any case: only the member knows what
- * has been compacted.
+ * A new watcher that begins in the past or the future asks in any case: only the member
+ * knows what has been compacted.
  *
  * A very large revision arrives in parts, which are not kept.  They count as one batch: the
  * position stays, and the watchers concerned collect their events until the last part.
@@ -320,7 +320,7 @@ changes_follow(Watcher *watcher)
 	else
 		watcher->start = watcher->asked_start;
 	watcher->position = watcher->start - 1;
-	if (watcher->start > newest_revision)
+	if (watcher->start == newest_revision + 1)
 		become_level(watcher);
 	else
 		read_history(watcher);

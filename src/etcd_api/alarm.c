@@ -89,7 +89,8 @@ add_record(void *arg, Bytes name, Bytes value)
 	ProtobufField fields[PB_ALARM_MEMBER_TYPE + 1];
 
 	if (protobuf_read(name.data, name.length, fields, lengthof(fields)))
-		add_alarm(arg, fields[PB_ALARM_MEMBER_ID].value, (int64) fields[PB_ALARM_MEMBER_TYPE].value);
+		add_alarm(arg, fields[PB_ALARM_MEMBER_ID].value,
+				  (int64) fields[PB_ALARM_MEMBER_TYPE].value);
 	return true;
 }
 
@@ -217,6 +218,7 @@ etcd_alarm(EtcdCall *call, StringInfo buf)
 	int64		action = request[REQUEST_ACTION];
 	Alarm		alarm = {(uint64) request[REQUEST_MEMBER], request[REQUEST_TYPE]};
 	Bytes		name = encode_alarm(&alarm);
+	const char *value = action == ACTION_ACTIVATE ? type_name(alarm.type) : "";
 
 	if ((uint64) action > ACTION_DEACTIVATE || (uint64) alarm.type > ALARM_CORRUPT)
 		return &invalid;
@@ -228,7 +230,6 @@ etcd_alarm(EtcdCall *call, StringInfo buf)
 	if (action == ACTION_ACTIVATE && list_length(raised_alarms()) >= MAX_RAISED)
 		return &too_many;
 	response_bytes(buf, PB_ALARM_RESPONSE_ALARMS, name);
-	return call_write_record(call, SECTION, name,
-							 bytes_from_string(action == ACTION_ACTIVATE ? type_name(alarm.type) : ""),
+	return call_write_record(call, SECTION, name, bytes_from_string(value),
 							 (Bytes) {buf->data, buf->len});
 }

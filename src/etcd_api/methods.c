@@ -136,6 +136,9 @@ static const EtcdMethod methods[] = {
 	{"Endpoint/Report", NULL, authorize_reader, etcd_report},
 	{"Endpoint/Publish", NULL, authorize_reader, etcd_publish_urls},
 	{"Endpoint/Metrics", NULL, authorize_reader, etcd_metrics},
+
+	/* For store.import(). */
+	{"Import/Note", NULL, authorize_all, etcd_note_import},
 };
 
 static const EtcdError *

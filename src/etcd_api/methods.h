@@ -34,6 +34,9 @@ extern EtcdExecute etcd_lease_list;
 /* Answer the calls of a batch that need the lease clock, with one request to the leader. */
 extern void etcd_lease_finish(EtcdCall *calls, int n);
 
+/* watch.c */
+extern EtcdExecute etcd_note_import;
+
 /* alarm.c */
 extern EtcdAuthorize authorize_alarm;
 extern EtcdExecute etcd_alarm;

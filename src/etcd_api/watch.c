@@ -22,13 +22,16 @@
 #include "etcd_api/auth.h"
 #include "api/statement_snapshot.h"
 
+#include "api/write.h"
 #include "catalog/pg_type.h"
 #include "common/clock.h"
 #include "common/compat.h"
+#include "etcd_api/methods.h"
 #include "executor/spi.h"
 #include "funcapi.h"
 #include "ipc/node_status.h"
 #include "ipc/watchers.h"
+#include "storage/cluster_data.h"
 #include "storage/event_history.h"
 #include "storage/key_request.h"
 #include "storage/key_tombstones.h"
@@ -47,6 +50,10 @@ STORE_FUNCTION(store_etcd_changes);
 /* In parts, a result ends between revisions at the first size, and within one at the second. */
 #define BATCH_BYTES	(1024 * 1024)
 #define PART_BYTES	(4 * 1024 * 1024)
+
+/* The record that store.import() has written keys. */
+#define IMPORT_SECTION	"import"
+#define IMPORT_RECORD	bytes_from_string("keys")
 
 typedef struct ChangesRequest
 {
@@ -276,6 +283,47 @@ return_changes(ChangesRequest *request, int64 after, ReturnSetInfo *result, int6
 	return is_complete;
 }
 
+/* Refuse a watcher.  The detail is the revision at which it may start again. */
+static void
+raise_compacted(int64 revision)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_STORE_GONE),
+			 errmsg("%s", ETCD_COMPACTED.message),
+			 errdetail(INT64_FORMAT, revision)));
+}
+
+static bool
+has_imported_keys(void)
+{
+	Bytes		value;
+
+	return cluster_data_get(SnapshotSelf, IMPORT_SECTION, IMPORT_RECORD, &value);
+}
+
+const EtcdError *
+etcd_note_import(EtcdCall *call, StringInfo buf)
+{
+	if (api_version() < 2 || has_imported_keys())
+		return NULL;
+	return call_write_record(call, IMPORT_SECTION, IMPORT_RECORD, bytes_from_string("t"),
+							 bytes_from_string(""));
+}
+
+/*
+ * Imported keys get new revisions.  A watcher beyond the current revision then most likely
+ * knows those of the previous cluster, and would silently miss changes.
+ */
+static void
+check_future(int64 after)
+{
+	if (!has_imported_keys() || after <= etcd_revision())
+		return;
+	(void) api_barrier();
+	if (after > etcd_revision())
+		raise_compacted(etcd_revision());
+}
+
 /* What the keys of a range at the compaction revision show of the changes before it. */
 typedef struct Evidence
 {
@@ -302,7 +350,7 @@ static bool
 return_put(void *arg, const KeyValue *kv)
 {
 	ReturnSetInfo *result = arg;
-	Datum		values[] = {Int64GetDatum(kv->mod_revision), BoolGetDatum(false), encode_key(kv), 0};
+	Datum		values[4] = {Int64GetDatum(kv->mod_revision), BoolGetDatum(false), encode_key(kv)};
 	bool		isnull[] = {false, false, false, true};
 
 	tuplestore_putvalues(result->setResult, result->setDesc, values, isnull);
@@ -349,12 +397,8 @@ find_start(const ChangesRequest *request, const AppliedPosition *position, Retur
 	if (rows_exist && (request->is_feed || after >= compacted - 1))
 		return after;
 
-	/* The detail is the revision at which the client may start again. */
 	if (by_client || request->is_feed || request->ordinal > 0 || !skip_discarded(request, result))
-		ereport(ERROR,
-				(errcode(ERRCODE_STORE_GONE),
-				 errmsg("%s", ETCD_COMPACTED.message),
-				 errdetail(INT64_FORMAT, Max(compacted, after + 2))));
+		raise_compacted(Max(compacted, after + 2));
 	return compacted;
 }
 
@@ -457,6 +501,8 @@ store_etcd_changes(PG_FUNCTION_ARGS)
 	result = (ReturnSetInfo *) fcinfo->resultinfo;
 
 	owner_enter(&scope);
+	if (!request.is_feed)
+		check_future(request.after);
 	watchers_begin(&wanted);
 	PG_TRY();
 	{

@@ -11,7 +11,7 @@ use Test::More;
 # With its leader lease, the leader passes read barriers while it cannot commit.
 my $cluster = EtcdCluster->new(
 	steady => 1,
-	conf => "store.leader_lease = on\nstore.request_timeout = '1min'\nlog_connections = on\n");
+	conf => "store.leader_lease = on\nlog_connections = on\n");
 my $leader = $cluster->wait_for_leader;
 my ($follower, $third) = $cluster->others($leader);
 EtcdSql::install($leader);
@@ -53,7 +53,8 @@ sub wait_for_entries
 	my ($n) = @_;
 
 	return $leader->poll_query_until('postgres',
-		"SELECT last_index >= commit_index + $n FROM store.status");
+		"SELECT s.last_index - s.commit_index + pending_writes >= $n"
+		  . ' FROM store.status AS s, store.stat_raft');
 }
 
 # Grant a short lease and keep the leader from committing its expiry.
@@ -72,6 +73,9 @@ sub grant_and_stop_commits
 	return;
 }
 
+# From here on, nothing else is proposed.
+$leader->poll_query_until('postgres',
+	"SELECT count(*) = 3 FROM store.cluster_data WHERE section = 'client_urls'");
 grant(1, 1000);
 
 # The apply worker gives up the speculative revocation, restarts, and proposes it again.
@@ -82,12 +86,11 @@ signal_raft('CONT', $follower, $third);
 ok(StoreCluster::poll('expiry', sub { time_to_live($follower, 2) == -1 }), 'it is revoked');
 
 grant_and_stop_commits(3);
-my $regrant = IPC::Run::start([ 'psql', '-Xq', '-d', $leader->connstr('postgres') ],
-	'<', \<<'SQL', '>', \my $ignored);
+my $regrant = IPC::Run::start([ 'psql', '-Xq', '-d', $leader->connstr('postgres'), '-c', <<'SQL' ],
 SELECT store_internal.etcd_calls('{Lease/LeaseRevoke, Lease/LeaseGrant}',
 	ARRAY[pb(1, 3), pb(1, 1000) || pb(2, 3)], '{NULL, NULL}')
 SQL
-$regrant->pump_nb;
+	'>', \my $ignored);
 wait_for_entries(3);
 signal_raft('CONT', $follower, $third);
 $regrant->finish;
@@ -135,6 +138,8 @@ StoreCluster::poll('the lease to age', sub { time_to_live($leader, 1) < 992 });
 my $apply = $leader->safe_psql('postgres',
 	"SELECT pid FROM pg_stat_activity WHERE backend_type ~ '^store apply'");
 kill 'STOP', $apply;
+grant(6, 1000);
+is(keep_alive($follower, 4), 1000, 'a keep-alive does not wait for a stalled apply worker');
 transfer($third);
 my $before_election = time;
 my $transfer = IPC::Run::start(

@@ -83,20 +83,21 @@ for my $name (sort keys %compactions)
 	my $start = put('synced') + 1;
 	my $watch = watch('synced', start_revision => $start, prev_kv => JSON::PP::true);
 
-	while_stopped('etcd_changes', sub { $compactions{$name}->((map { put('synced') } 1 .. 3)[-1]) });
+	while_stopped('etcd_changes',
+		sub { $compactions{$name}->((map { put('synced') } 1 .. 3)[-1]) });
 	is(scalar(() = finish($watch, 'synced') =~ /"prev_kv"/g),
 		4, "$name: a synced watcher gets every event with its previous value");
 	like(finish(watch('synced', start_revision => $start), 'synced'),
 		qr/"compact_revision"/, "$name: a new watcher is canceled");
 }
 
+my $since = $follower->safe_psql('postgres', 'SELECT store.barrier()');
 my $sql_watch = IPC::Run::start(
 	[
 		'psql', '-XAt', '-d', $follower->connstr('postgres'), '-c',
-		'SELECT name FROM store.watch(' . put('synced') . ", timeout => '10 min')"
+		"SELECT name FROM store.watch($since, timeout => '10 min')"
 	],
 	'>&', \my $names);
-$follower->safe_psql('postgres', 'SELECT store.barrier()');
 while_stopped(
 	'store.watch',
 	sub {
@@ -179,5 +180,37 @@ my %summaries = map {
 	  => 1
 } $cluster->nodes;
 like(join(' ', keys %summaries), qr/^\w{32}$/, 'all members have the same summary of deletions');
+
+# One revision that the endpoint reads in three parts.
+$leader->safe_psql('postgres', <<'SQL');
+SELECT etcd('KV/Put', array_agg(pb(1, 'large/' || i) || pb(2, repeat('x', 100000))))
+FROM generate_series(100, 199) AS i
+SQL
+my $before = put('other');
+$follower->safe_psql('postgres', 'SELECT store.barrier()');
+my %watches = map { $_ => watch($_) } qw(large/ other);
+$cluster->request($leader, 'kv/deleterange', { key => b64('large/'), range_end => b64('large0') });
+is( $leader->safe_psql('postgres',
+		"SELECT count(deleted) FROM store_internal.etcd_changes($before, max_bytes => -1)"),
+	42, 'a large revision is read in parts');
+is(scalar(() = finish($watches{other}, 'other') =~ /"kv"/g), 1, 'other watchers are unaffected');
+for my $watch ($watches{'large/'}, watch('large/', start_revision => $before + 1))
+{
+	my ($response, @others) = grep { /DELETE/ } split /\n/, finish($watch, 'large/');
+	my @events = grep { $_->{type} } @{ decode_json($response)->{result}{events} };
+
+	is_deeply(
+		[ (map { $_->{kv}{key} } @events), @others ],
+		[ map { b64("large/$_") } 100 .. 199 ],
+		'synced and unsynced watchers get it in one response');
+}
+
+my $future = watch('future', start_revision => put('future') + 2);
+put('future');
+is(scalar(() = finish($future, 'future') =~ /"kv"/g), 1, 'a watch can start in the future');
+$leader->safe_psql('postgres', q{SELECT store.import('{"key": "aW1w", "value": "dg=="}')});
+$follower->safe_psql('postgres', 'SELECT store.barrier()');
+like(finish(watch('future', start_revision => 1_000_000), 'future'),
+	qr/"compact_revision"/, 'unless keys were imported from another cluster');
 
 done_testing();

@@ -71,7 +71,8 @@ is($cluster->request($leader, 'maintenance/status')->{errors},
 	undef, 'a member that accepts writes reports no error');
 is($cluster->etcdctl($follower, [qw(alarm disarm)]), '', 'this alarm is not disarmed');
 $cluster->configure($follower, 'store.min_free_space = 0');
-ok(StoreCluster::poll('space', sub { !$cluster->request($follower, 'maintenance/alarm')->{alarms} }),
+ok( StoreCluster::poll('space',
+		sub { !$cluster->request($follower, 'maintenance/alarm')->{alarms} }),
 	'it ends by itself');
 
 fill();
