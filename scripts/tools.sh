@@ -109,10 +109,15 @@ provide_etcdctl()
 # the Perl test modules.  Those of the distribution also work with other versions.
 install_conda_postgresql()
 {
-	local pgxs=$2/lib/pgxs/src system
+	local pgxs=$2/lib/pgxs/src system padded
 
+	# The length of conda's build prefix, 255, is compiled into make_relative_path().
+	# The server is relocatable only if installed into a prefix of that length.
+	printf -v padded '%s-%0*d' "$2" $((254 - ${#2})) 0
+	rm -rf "$padded"
 	system=$(PG_CONFIG='' find_pg_config) &&
-		install_from_conda "postgresql=$1" "$2" &&
+		install_from_conda "postgresql=$1" "$padded" &&
+		mv "$padded" "$2" && ln -s "$2" "$padded" &&
 		cp -RL "$(dirname "$("$system" --pgxs)")/../test/perl" "$pgxs/test/" &&
 		sed -i -E -e 's/^(CC\s*=).*/\1 gcc/; s/^(PROVE\s*=).*/\1 prove/' \
 			-e 's/^(with_llvm\s*=).*/\1 no/; s/ -Wmissing-variable-declarations//' \
