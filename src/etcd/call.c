@@ -133,6 +133,11 @@ set_token(Call *call, const char *value, size_t length)
 	}
 	/* what is longer than all there are is none of them */
 	buffer_printf(&token, ETCD_TOKEN_PREFIX "%.*s", length > MAX_TOKEN ? 0 : (int) length, value);
+
+	/* Invalid UTF-8 would fail the statement that this call shares with those of other clients. */
+	for (size_t i = 0; i < token.length; i++)
+		if (token.data[i] > '~')
+			token.data[i] = '?';
 	free(call->token);
 	call->role = call->token = (char *) token.data;
 }

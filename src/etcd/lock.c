@@ -19,6 +19,7 @@
 #include "etcd/connection.h"
 #include "etcd/loop.h"
 #include "etcd/service.h"
+#include "etcd/token_use.h"
 #include "etcd/watcher.h"
 #include "protocol/protobuf.h"
 
@@ -277,6 +278,7 @@ take_answer(LockWait *wait, const PGresult *result, size_t *length)
 	{
 		if (call != NULL)
 			connection_accept(call->connection, call->role);
+		token_use_note(wait->role);
 		return service_answer(result, length);
 	}
 	give_up(wait);

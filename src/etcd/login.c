@@ -1,10 +1,11 @@
 /*-------------------------------------------------------------------------
  *
  * login.c
- *	  Passwords of clients, which PostgreSQL checks.
+ *	  Password logins of etcd users and PostgreSQL roles.
  *
- * Each login is a connection to the server, of which there are few at a time: the others
- * wait, and more than that are refused.
+ * The member checks the password of an etcd user; that of a role is checked by connecting
+ * to the server.  Both are expensive, so few logins run at a time: the others wait, and more
+ * than that are refused.
  *
  *-------------------------------------------------------------------------
  */
@@ -17,27 +18,32 @@
 #include "etcd/connection.h"
 #include "etcd/loop.h"
 #include "etcd/service.h"
+#include "etcd/token_use.h"
 #include "protocol/protobuf.h"
 
 /* Our half of SCRAM takes some ms, in which the loop stands still: so few begin at a time. */
-#define MAX_CONNECTED		4
+#define MAX_RUNNING			4
 #define BEGIN_INTERVAL_MS	50
 #define MAX_LOGINS			250		/* from one address */
 
-/* PostgreSQL takes no longer ones. */
-#define MAX_NAME			63
-#define MAX_PASSWORD		1024
+/* PostgreSQL would truncate a longer name. */
+#define MAX_ROLE_NAME		63
 
 struct Login
 {
 	Source		source;
 	Login	   *next;
 	Call	   *call;			/* NULL: its client is gone */
-	PGconn	   *connection;		/* NULL: it waits */
+	bool		is_running;		/* false: it waits for its turn */
+	Query	   *query;			/* checks an etcd user */
+	PGconn	   *connection;		/* checks a role */
+	char	   *host_list;		/* a copy of server_host */
+	char	   *next_hosts;		/* those of it not tried yet, or NULL */
+	bool		was_rejected;	/* by a host that was tried */
 	int64_t		deadline;
 	uint8_t		address;		/* as the connection has it */
-	char		name[MAX_NAME + 1];
-	char		password[MAX_PASSWORD + 1];
+	char		name[ETCD_MAX_NAME + 1];
+	char		password[ETCD_MAX_PASSWORD + 1];
 };
 
 /* Addresses of clients, by their hash. */
@@ -50,7 +56,19 @@ static struct
 static const char *server;
 static const char *server_host;
 static Login *logins;			/* the first one came first */
-static int	n_connected;
+static int	n_running;
+
+static void login_connect(Login *login);
+
+static void
+login_disconnect(Login *login)
+{
+	if (login->connection == NULL)
+		return;
+	loop_forget(&login->source);
+	PQfinish(login->connection);
+	login->connection = NULL;
+}
 
 static void
 login_end(Login *login)
@@ -61,12 +79,11 @@ login_end(Login *login)
 		place = &(*place)->next;
 	*place = login->next;
 	addresses[login->address].n_logins--;
-	if (login->connection != NULL)
-	{
-		loop_forget(&login->source);
-		PQfinish(login->connection);
-		n_connected--;
-	}
+	n_running -= login->is_running;
+	login_disconnect(login);
+	if (login->query != NULL)
+		query_forget(login->query);
+	free(login->host_list);
 	explicit_bzero(login->password, sizeof(login->password));
 	if (login->call != NULL)
 		login->call->login = NULL;
@@ -83,13 +100,37 @@ login_fail(Login *login, EtcdCode status, const char *error)
 		call_end(call, status, error);
 }
 
+/*
+ * Handle a connection that did not prove the password.  Clients do not retry after "invalid
+ * password", so that is reported only if the server rejected the credentials or the role.
+ */
+static void
+login_retry(Login *login)
+{
+	const char *message = PQerrorMessage(login->connection);
+
+	/* The message has the SQLSTATE of each attempt: libpq may try with and without TLS. */
+	if (strstr(message, ":  53") != NULL || strstr(message, ":  57") != NULL)
+	{
+		login_fail(login, ETCD_UNAVAILABLE, ERROR_TIMED_OUT);
+		return;
+	}
+	login->was_rejected |= strstr(message, ":  28") != NULL || strstr(message, ":  42501") != NULL;
+	if (login->next_hosts != NULL && !PQconnectionUsedPassword(login->connection))
+		login_connect(login);
+	else if (login->was_rejected)
+		login_fail(login, ETCD_INVALID_ARGUMENT, ERROR_AUTH_FAILED);
+	else
+		login_fail(login, ETCD_UNAVAILABLE, ERROR_TIMED_OUT);
+}
+
 /* Get the token after a login, which proves nothing unless it took the password. */
 static void
 login_succeed(Login *login)
 {
 	static bool has_logged;
 	Call	   *call = login->call;
-	uint8_t		request[MAX_NAME + 8];
+	uint8_t		request[MAX_ROLE_NAME + 8];
 	uint8_t    *end = protobuf_write_bytes(request, 1, login->name, strlen(login->name));
 
 	if (!PQconnectionUsedPassword(login->connection))
@@ -98,7 +139,8 @@ login_succeed(Login *login)
 			log_line("refused a login of \"%s\": pg_hba.conf does not ask for its password",
 					 login->name);
 		has_logged = true;
-		login_fail(login, ETCD_INVALID_ARGUMENT, ERROR_AUTH_FAILED);
+		login->was_rejected = true;
+		login_retry(login);
 		return;
 	}
 	login_end(login);
@@ -121,26 +163,80 @@ on_login_ready(Source *source, uint32_t events)
 	else if (polling == PGRES_POLLING_OK)
 		login_succeed(login);
 	else
-		login_fail(login, ETCD_INVALID_ARGUMENT, ERROR_AUTH_FAILED);
+		login_retry(login);
 }
 
+/* Connect to the next host.  libpq's own host list would stop at one that rejects the role. */
 static void
 login_connect(Login *login)
 {
-	/* later ones replace those that are in the connection string */
-	const char *keywords[] = {
-		"dbname", "user", "password", "application_name", server_host == NULL ? NULL : "host", NULL
-	};
-	const char *values[] = {
-		server, login->name, login->password, "store-etcd login", server_host, NULL
-	};
+	const char *host = strsep(&login->next_hosts, ",");
 
+	/* later ones replace those that are in the connection string */
+	const char *keywords[] = {"dbname", "user", "password", "application_name", "host", NULL};
+	const char *values[] = {server, login->name, login->password, "store-etcd login", host, NULL};
+
+	login_disconnect(login);
 	login->connection = PQconnectStartParams(keywords, values, 1);
-	n_connected += login->connection != NULL;
+	PQsetErrorVerbosity(login->connection, PQERRORS_SQLSTATE);
 	if (PQstatus(login->connection) == CONNECTION_BAD)
-		login_fail(login, ETCD_UNAVAILABLE, ERROR_TIMED_OUT);
+		login_retry(login);
 	else
 		loop_watch(&login->source, PQsocket(login->connection), EPOLLOUT);
+}
+
+static void
+login_as_role(Login *login)
+{
+	/* libpq would replace an empty name or password with the program's own. */
+	if (login->name[0] == '\0' || login->password[0] == '\0' || strlen(login->name) > MAX_ROLE_NAME)
+	{
+		login_fail(login, ETCD_INVALID_ARGUMENT, ERROR_AUTH_FAILED);
+		return;
+	}
+	login->next_hosts = login->host_list = server_host == NULL ? NULL : strdup(server_host);
+	login_connect(login);
+}
+
+static void
+on_user_checked(void *context, PGresult *result)
+{
+	Login	   *login = context;
+	Call	   *call = login->call;
+	EtcdCode	status;
+	const char *error = service_read_error(login->query, result, &status);
+	size_t		length;
+	const uint8_t *answer = service_answer(result, &length);
+
+	login->query = NULL;
+	if (call == NULL || call->is_ended)
+		login_end(login);
+	else if (error == NULL)
+	{
+		login_end(login);
+		connection_accept(call->connection, call->role);
+		memcpy(call_answer(call, length), answer, length);
+		call_end(call, ETCD_OK, NULL);
+	}
+	else if (status == ETCD_PERMISSION_DENIED || status == ETCD_UNIMPLEMENTED)
+		login_as_role(login);	/* a member of release 0.1 lacks the method */
+	else
+		login_fail(login, status, error);
+	PQclear(result);
+}
+
+static void
+login_as_user(Login *login)
+{
+	uint8_t		request[ETCD_MAX_NAME + ETCD_MAX_PASSWORD + 2 * PROTOBUF_MAX_VARINT];
+	uint8_t    *end = request;
+
+	end = protobuf_write_bytes(end, PB_AUTHENTICATE_NAME, login->name, strlen(login->name));
+	end = protobuf_write_bytes(end, PB_AUTHENTICATE_PASSWORD, login->password,
+							   strlen(login->password));
+	login->query = service_query(SHARES_NOTHING, NULL, "Endpoint/Login", request,
+								 (size_t) (end - request), on_user_checked, login);
+	explicit_bzero(request, sizeof(request));
 }
 
 /*
@@ -155,7 +251,7 @@ find_next(void)
 	int64_t		served_at = INT64_MAX;
 
 	for (Login *login = logins; login != NULL; login = login->next)
-		if (login->connection == NULL && addresses[login->address].served_at < served_at)
+		if (!login->is_running && addresses[login->address].served_at < served_at)
 		{
 			first = login;
 			served_at = addresses[login->address].served_at;
@@ -163,7 +259,7 @@ find_next(void)
 	return first;
 }
 
-/* Connect logins that wait, and give up what takes too long or is not wanted any more. */
+/* Start logins that wait, and give up what takes too long or is not wanted any more. */
 static void
 check_logins(void)
 {
@@ -175,10 +271,12 @@ check_logins(void)
 		if (login->call == NULL || login->deadline <= loop_now())
 			login_fail(login, ETCD_UNAVAILABLE, ERROR_TIMED_OUT);
 	}
-	while (n_connected < MAX_CONNECTED && (next = find_next()) != NULL)
+	while (n_running < MAX_RUNNING && (next = find_next()) != NULL)
 	{
 		addresses[next->address].served_at = loop_now();
-		login_connect(next);
+		next->is_running = true;
+		n_running++;
+		login_as_user(next);
 	}
 }
 
@@ -188,12 +286,13 @@ login_forget(Login *login)
 	login->call = NULL;
 }
 
-/* Copy a string; false if it is empty, too long, or has a NUL. */
+/* Copy a string into zeroed memory; false if it is too long or has a NUL. */
 static bool
 copy_string(char *to, size_t size, const ProtobufField *field)
 {
-	if (field->type != PROTOBUF_BYTES || field->length == 0 || field->length >= size ||
-		memchr(field->data, '\0', field->length) != NULL)
+	if (field->length == 0)
+		return true;
+	if (field->length >= size || memchr(field->data, '\0', field->length) != NULL)
 		return false;
 	memcpy(to, field->data, field->length);
 	to[field->length] = '\0';
@@ -214,8 +313,6 @@ login_begin(Call *call, const uint8_t *message, size_t length)
 	}
 	login = allocate(sizeof(Login));
 	protobuf_read(message, length, fields, 3);
-
-	/* without a password, libpq would look for one of the program's own */
 	if (!copy_string(login->name, sizeof(login->name), &fields[1]) ||
 		!copy_string(login->password, sizeof(login->password), &fields[2]))
 	{
@@ -241,4 +338,5 @@ login_init(const char *conninfo, const char *host)
 	server = conninfo;
 	server_host = host;
 	loop_every(BEGIN_INTERVAL_MS, check_logins);
+	token_use_init();
 }

@@ -1,9 +1,9 @@
 /*-------------------------------------------------------------------------
  *
  * login.h
- *	  Passwords of clients, which PostgreSQL checks.
+ *	  Password logins of etcd users and PostgreSQL roles.
  *
- * Authenticate is answered with a token if the server lets the role connect and asked for
+ * A PostgreSQL role gets a token if the server lets it connect and asked for
  * its password.  So pg_hba.conf, SCRAM, VALID UNTIL and the like decide.
  *
  *-------------------------------------------------------------------------
@@ -15,7 +15,7 @@
 
 typedef struct Login Login;
 
-/* Check passwords at this server; the host, if it is not NULL, replaces that of conninfo. */
+/* Check passwords at this server; a list of hosts, unless NULL, replaces that of conninfo. */
 extern void login_init(const char *conninfo, const char *host);
 
 /* Answer an AuthenticateRequest. */

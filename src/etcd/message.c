@@ -40,6 +40,7 @@ static const char *const compare_results[] = {"EQUAL", "GREATER", "LESS", "NOT_E
 static const char *const compare_targets[] = {"VERSION", "CREATE", "MOD", "VALUE", "LEASE", NULL};
 static const char *const event_types[] = {"PUT", "DELETE", NULL};
 static const char *const filter_types[] = {"NOPUT", "NODELETE", NULL};
+static const char *const permission_types[] = {"READ", "WRITE", "READWRITE", NULL};
 static const char *const alarm_actions[] = {"GET", "ACTIVATE", "DEACTIVATE", NULL};
 static const char *const alarm_types[] = {"NONE", "NOSPACE", "CORRUPT", NULL};
 
@@ -149,6 +150,24 @@ MESSAGE(move_leader_request, ONE(1, UINT64, "targetID"));
 MESSAGE(authenticate_request, ONE(1, STRING, "name"), ONE(2, STRING, "password"));
 MESSAGE(authenticate_response, HEADER, ONE(2, STRING, "token"));
 MESSAGE(auth_status_response, HEADER, ONE(2, BOOL, "enabled"), ONE(3, UINT64, "authRevision"));
+MESSAGE(only_name, ONE(1, STRING, "name"));
+MESSAGE(only_role, ONE(1, STRING, "role"));
+MESSAGE(user_options, ONE(1, BOOL, "no_password"));
+MESSAGE(user_add_request,
+		ONE(1, STRING, "name"), ONE(2, STRING, "password"), SUB(3, "options", user_options),
+		ONE(4, STRING, "hashedPassword"));
+MESSAGE(password_request,
+		ONE(1, STRING, "name"), ONE(2, STRING, "password"), ONE(3, STRING, "hashedPassword"));
+MESSAGE(user_grant_request, ONE(1, STRING, "user"), ONE(2, STRING, "role"));
+MESSAGE(user_revoke_request, ONE(1, STRING, "name"), ONE(2, STRING, "role"));
+MESSAGE(users_response, HEADER, MANY(2, STRING, "users"));
+MESSAGE(roles_response, HEADER, MANY(2, STRING, "roles"));
+MESSAGE(permission,
+		ENUM(1, "permType", permission_types), ONE(2, BYTES, "key"), ONE(3, BYTES, "range_end"));
+MESSAGE(role_grant_request, ONE(1, STRING, "name"), SUB(2, "perm", permission));
+MESSAGE(role_revoke_request,
+		ONE(1, STRING, "role"), ONE(2, BYTES, "key"), ONE(3, BYTES, "range_end"));
+MESSAGE(role_get_response, HEADER, SUBS(2, "perm", permission));
 
 MESSAGE(lock_request, ONE(1, BYTES, "name"), ONE(2, INT64, "lease"));
 MESSAGE(lock_response, HEADER, ONE(2, BYTES, "key"));
@@ -284,6 +303,21 @@ static const Method methods[] = {
 	RPC(Auth, Authenticate, "auth/authenticate", authenticate_request, authenticate_response,
 		.kind = METHOD_LOGIN),
 	RPC(Auth, AuthStatus, "auth/status", nothing, auth_status_response),
+	RPC(Auth, AuthEnable, "auth/enable", nothing, only_header),
+	RPC(Auth, AuthDisable, "auth/disable", nothing, only_header),
+	RPC(Auth, UserAdd, "auth/user/add", user_add_request, only_header),
+	RPC(Auth, UserGet, "auth/user/get", only_name, roles_response),
+	RPC(Auth, UserList, "auth/user/list", nothing, users_response),
+	RPC(Auth, UserDelete, "auth/user/delete", only_name, only_header),
+	RPC(Auth, UserChangePassword, "auth/user/changepw", password_request, only_header),
+	RPC(Auth, UserGrantRole, "auth/user/grant", user_grant_request, only_header),
+	RPC(Auth, UserRevokeRole, "auth/user/revoke", user_revoke_request, only_header),
+	RPC(Auth, RoleAdd, "auth/role/add", only_name, only_header),
+	RPC(Auth, RoleGet, "auth/role/get", only_role, role_get_response),
+	RPC(Auth, RoleList, "auth/role/list", nothing, roles_response),
+	RPC(Auth, RoleDelete, "auth/role/delete", only_role, only_header),
+	RPC(Auth, RoleGrantPermission, "auth/role/grant", role_grant_request, only_header),
+	RPC(Auth, RoleRevokePermission, "auth/role/revoke", role_revoke_request, only_header),
 
 	LOCK(Lock, "lock/lock", lock_request, lock_response, .kind = METHOD_LOCK),
 	LOCK(Unlock, "lock/unlock", unlock_request, only_header, .kind = METHOD_UNLOCK, WRITES),
@@ -320,7 +354,6 @@ static const struct
 	{"/etcdserverpb.Cluster/MemberPromote", "not by clients: learners become voters by themselves"},
 	{"/etcdserverpb.Maintenance/Snapshot", "not here: use backups of PostgreSQL, or store.export()"},
 	{"/etcdserverpb.Maintenance/Downgrade", "not here: the version is that of the extension"},
-	{"/etcdserverpb.Auth/", "users are roles of PostgreSQL: use CREATE ROLE and store.grant_keys()"},
 };
 
 const char *

@@ -20,6 +20,7 @@
 #include "etcd/login.h"
 #include "etcd/loop.h"
 #include "etcd/probe.h"
+#include "etcd/token_use.h"
 #include "etcd/watch.h"
 #include "protocol/protobuf.h"
 
@@ -195,6 +196,16 @@ service_read_error(Query *query, const PGresult *result, EtcdCode *status)
 	return PQgetvalue(result, 0, 0) + 1;
 }
 
+static void
+accept_client(Call *call)
+{
+	connection_accept(call->connection, call->role);
+
+	/* The member never sees a token that comes with a login. */
+	if (call->method->kind != METHOD_LOGIN)
+		token_use_note(call->token);
+}
+
 const char *
 service_take_answer(Call *call, const PGresult *result, EtcdCode *status)
 {
@@ -202,7 +213,7 @@ service_take_answer(Call *call, const PGresult *result, EtcdCode *status)
 
 	call->query = NULL;
 	if (error == NULL)
-		connection_accept(call->connection, call->role);
+		accept_client(call);
 	return error;
 }
 
@@ -218,7 +229,7 @@ on_answer(void *context, PGresult *result)
 	if (status_of(result) == ETCD_MARKER_PART)
 	{
 		head = ETCD_PART_HEAD;
-		connection_accept(call->connection, call->role);
+		accept_client(call);
 	}
 	else if ((error = service_take_answer(call, result, &status)) != NULL)
 	{

@@ -494,7 +494,7 @@ on_judged_again(void *context, PGresult *result)
 
 	if (stream != NULL && status == ETCD_UNAUTHENTICATED)
 	{
-		/* the token has expired: clients come again by themselves, with a new one */
+		/* the token was revoked: clients come again by themselves, with a new one */
 		call_end(call, ETCD_UNAVAILABLE, error);
 	}
 	else if (stream != NULL)

@@ -205,10 +205,10 @@ list_alarms(int64 type, StringInfo buf)
 }
 
 const EtcdError *
-authorize_alarm(Oid role, const EtcdRequest *request)
+authorize_alarm(const EtcdClient *client, const EtcdRequest *request)
 {
 	return request->numbers[REQUEST_ACTION] == ACTION_GET ?
-		authorize_reader(role, request) : authorize_all(role, request);
+		authorize_reader(client, request) : authorize_all(client, request);
 }
 
 const EtcdError *

@@ -8,17 +8,7 @@
 #ifndef STORE_ETCD_AUTH_H
 #define STORE_ETCD_AUTH_H
 
-#include "etcd_api/call.h"
-
-/* What the name of a role begins with if it is a token that says the role. */
-#define TOKEN_PREFIX	"token:"
-
-/* Make a token for a role, and read one: NULL if it is none, or not valid any more. */
-extern char *etcd_token_make(const char *role);
-extern char *etcd_token_role(const char *token);
-
-/* Resolve a role name or token.  Returns NULL, or why the client is refused. */
-extern const EtcdError *etcd_find_role(const char *name, Oid *role);
+#include "etcd_api/client.h"
 
 /* Raise an ERROR unless the current role may read a range; NULL: all keys. */
 extern void etcd_check_watch(const KeyRange *range);
@@ -36,8 +26,30 @@ extern EtcdAuthorize authorize_time_to_live;
 extern EtcdAuthorize authorize_read_all;
 extern EtcdAuthorize authorize_authenticate;
 extern EtcdAuthorize authorize_move_leader;
+extern EtcdAuthorize authorize_admin;
+extern EtcdAuthorize authorize_user_get;
+extern EtcdAuthorize authorize_role_get;
+extern EtcdAuthorize authorize_login;
+extern EtcdAuthorize authorize_renew_tokens;
 
-extern EtcdExecute etcd_authenticate;
+/* auth_service.c */
+extern EtcdExecute etcd_auth_disable;
+extern EtcdExecute etcd_auth_enable;
 extern EtcdExecute etcd_auth_status;
+extern EtcdExecute etcd_authenticate;
+extern EtcdExecute etcd_login;
+extern EtcdExecute etcd_role_add;
+extern EtcdExecute etcd_role_delete;
+extern EtcdExecute etcd_role_get;
+extern EtcdExecute etcd_role_grant;
+extern EtcdExecute etcd_role_list;
+extern EtcdExecute etcd_role_revoke;
+extern EtcdExecute etcd_user_add;
+extern EtcdExecute etcd_user_change_password;
+extern EtcdExecute etcd_user_delete;
+extern EtcdExecute etcd_user_get;
+extern EtcdExecute etcd_user_grant;
+extern EtcdExecute etcd_user_list;
+extern EtcdExecute etcd_user_revoke;
 
 #endif							/* STORE_ETCD_AUTH_H */

@@ -11,6 +11,7 @@
 #include "ipc/request.h"
 #include "lib/stringinfo.h"
 #include "nodes/parsenodes.h"
+#include "storage/auth_store.h"
 #include "storage/key_request.h"
 #include "storage/key_store.h"
 #include "storage/state_machine.h"
@@ -45,6 +46,7 @@ typedef struct EtcdView
 	Snapshot	snapshot;
 	AppliedPosition position;
 	bool		is_linearizable;
+	List	   *clients;		/* identified so far */
 	bool		has_no_alarms;	/* an earlier call found none */
 } EtcdView;
 
@@ -56,9 +58,11 @@ typedef union EtcdRequest
 	DeleteRequest delete;
 	KeyTxn		txn;
 	KeyRange	watch;
-	const char *name;			/* field 1 */
+	AuthRequest auth;
 	int64		numbers[3];		/* fields 1 to 3 */
 } EtcdRequest;
+
+typedef struct EtcdClient EtcdClient;
 
 typedef struct EtcdCall
 {
@@ -66,7 +70,7 @@ typedef struct EtcdCall
 	Bytes		request;
 	EtcdRequest decoded;
 	const char *role;			/* its name, or a token; "": a client without credentials */
-	Oid			judged;			/* the role that this is; set by etcd_perform() */
+	const EtcdClient *client;	/* who this is; set by etcd_perform() */
 	EtcdView   *view;
 	StringInfoData command;		/* that it comes to, as the raft worker takes it */
 	KeyMethod	key_method;		/* of that command */
@@ -85,7 +89,7 @@ typedef struct EtcdCall
  * scratch space.  A call may be executed again if another call of its batch raises an ERROR.
  */
 typedef const EtcdError *EtcdDecode (Bytes message, EtcdRequest *request);
-typedef const EtcdError *EtcdAuthorize (Oid role, const EtcdRequest *request);
+typedef const EtcdError *EtcdAuthorize (const EtcdClient *client, const EtcdRequest *request);
 typedef const EtcdError *EtcdExecute (EtcdCall *call, StringInfo buf);
 
 extern KeyStore *etcd_open_view(EtcdView *view, bool linearizable);

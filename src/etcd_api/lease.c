@@ -11,6 +11,7 @@
  *-------------------------------------------------------------------------
  */
 #include "api/api.h"
+#include "etcd_api/client.h"
 #include "etcd_api/methods.h"
 
 #include "common/clock.h"
@@ -61,7 +62,7 @@ const EtcdError *
 etcd_lease_grant(EtcdCall *call, StringInfo buf)
 {
 	int64	   *numbers = call->decoded.numbers;
-	const char *role = GetUserNameFromId(call->judged, false);
+	const char *role = client_lease_owner(call->client);
 
 	if (numbers[1] == 0)
 	{

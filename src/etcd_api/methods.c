@@ -13,7 +13,8 @@
 #include "etcd_api/methods.h"
 
 #include "etcd_api/auth.h"
-#include "storage/key_policy.h"
+#include "etcd_api/token.h"
+#include "ipc/node_status.h"
 
 /* Which clients skip a method's authorize step. */
 typedef enum Exemption
@@ -31,6 +32,7 @@ typedef struct EtcdMethod
 	EtcdExecute *execute;		/* NULL: the response is just a header */
 	bool		(*needs_space) (const EtcdRequest *request);	/* NULL: never */
 	Exemption	exempt;
+	bool		(*is_local) (const EtcdRequest *request);	/* needs no quorum; NULL: never */
 } EtcdMethod;
 
 static const EtcdError *
@@ -70,10 +72,21 @@ decode_numbers(Bytes message, EtcdRequest *request)
 }
 
 static const EtcdError *
-decode_name(Bytes message, EtcdRequest *request)
+decode_auth(Bytes message, EtcdRequest *request)
 {
-	request->name = etcd_decode_name(message);
-	return NULL;
+	return auth_decode(message, &request->auth);
+}
+
+static bool
+is_serializable_range(const EtcdRequest *request)
+{
+	return request->range.serializable;
+}
+
+static bool
+is_serializable_txn(const EtcdRequest *request)
+{
+	return txn_is_read_only(&request->txn) && txn_is_serializable(&request->txn);
 }
 
 static bool
@@ -102,14 +115,14 @@ if_it_puts(const EtcdRequest *request)
 }
 
 static const EtcdMethod methods[] = {
-	{"KV/Range", decode_range, authorize_range, etcd_range},
+	{"KV/Range", decode_range, authorize_range, etcd_range, .is_local = is_serializable_range},
 	{"KV/Put", decode_put, authorize_put, etcd_put, always},
-	{"KV/Txn", decode_txn, authorize_txn, etcd_txn, if_it_puts},
+	{"KV/Txn", decode_txn, authorize_txn, etcd_txn, if_it_puts, .is_local = is_serializable_txn},
 	{"KV/DeleteRange", decode_delete, authorize_delete, etcd_delete_range},
 	{"KV/Compact", decode_numbers, authorize_all, etcd_compact},
 
 	/* store-etcd runs the watcher once it is authorized. */
-	{"Watch/Watch", decode_watch, authorize_watch, NULL},
+	{"Watch/Watch", decode_watch, authorize_watch, NULL, .is_local = always},
 
 	{"Lease/LeaseGrant", decode_numbers, authorize_grant, etcd_lease_grant, always},
 	{"Lease/LeaseRevoke", decode_numbers, authorize_lease, etcd_lease_revoke},
@@ -118,9 +131,10 @@ static const EtcdMethod methods[] = {
 	{"Lease/LeaseLeases", NULL, authorize_read_all, etcd_lease_list},
 
 	/* Clients discover the members before they log in. */
-	{"Cluster/MemberList", NULL, authorize_reader, etcd_member_list, NULL, EXEMPT_ANONYMOUS},
+	{"Cluster/MemberList", NULL, authorize_reader, etcd_member_list, NULL, EXEMPT_ANONYMOUS,
+	.is_local = always},
 
-	{"Maintenance/Status", NULL, authorize_reader, etcd_tell_status},
+	{"Maintenance/Status", NULL, authorize_reader, etcd_tell_status, .is_local = always},
 	{"Maintenance/Alarm", decode_numbers, authorize_alarm, etcd_alarm},
 	{"Maintenance/Defragment", NULL, authorize_all, NULL},	/* left to autovacuum */
 	{"Maintenance/Hash", NULL, authorize_read_all, etcd_hash},
@@ -128,14 +142,34 @@ static const EtcdMethod methods[] = {
 	{"Maintenance/MoveLeader", decode_numbers, authorize_move_leader, etcd_move_leader, NULL,
 	EXEMPT_NOBODY},
 
-	{"Auth/Authenticate", decode_name, authorize_authenticate, etcd_authenticate, NULL,
+	{"Auth/Authenticate", decode_auth, authorize_authenticate, etcd_authenticate, NULL,
 	EXEMPT_NOBODY},
-	{"Auth/AuthStatus", NULL, authorize_reader, etcd_auth_status},
+	{"Auth/AuthStatus", NULL, authorize_reader, etcd_auth_status, NULL, EXEMPT_ANONYMOUS},
+	{"Auth/AuthEnable", decode_auth, authorize_admin, etcd_auth_enable, NULL, EXEMPT_NOBODY},
+	{"Auth/AuthDisable", decode_auth, authorize_admin, etcd_auth_disable, NULL, EXEMPT_NOBODY},
+	{"Auth/UserAdd", decode_auth, authorize_admin, etcd_user_add, NULL, EXEMPT_NOBODY},
+	{"Auth/UserGet", decode_auth, authorize_user_get, etcd_user_get, NULL, EXEMPT_NOBODY},
+	{"Auth/UserList", decode_auth, authorize_admin, etcd_user_list, NULL, EXEMPT_NOBODY},
+	{"Auth/UserDelete", decode_auth, authorize_admin, etcd_user_delete, NULL, EXEMPT_NOBODY},
+	{"Auth/UserChangePassword", decode_auth, authorize_admin, etcd_user_change_password, NULL,
+	EXEMPT_NOBODY},
+	{"Auth/UserGrantRole", decode_auth, authorize_admin, etcd_user_grant, NULL, EXEMPT_NOBODY},
+	{"Auth/UserRevokeRole", decode_auth, authorize_admin, etcd_user_revoke, NULL, EXEMPT_NOBODY},
+	{"Auth/RoleAdd", decode_auth, authorize_admin, etcd_role_add, NULL, EXEMPT_NOBODY},
+	{"Auth/RoleGet", decode_auth, authorize_role_get, etcd_role_get, NULL, EXEMPT_NOBODY},
+	{"Auth/RoleList", decode_auth, authorize_admin, etcd_role_list, NULL, EXEMPT_NOBODY},
+	{"Auth/RoleDelete", decode_auth, authorize_admin, etcd_role_delete, NULL, EXEMPT_NOBODY},
+	{"Auth/RoleGrantPermission", decode_auth, authorize_admin, etcd_role_grant, NULL,
+	EXEMPT_NOBODY},
+	{"Auth/RoleRevokePermission", decode_auth, authorize_admin, etcd_role_revoke, NULL,
+	EXEMPT_NOBODY},
 
 	/* For store-etcd itself; clients cannot name these. */
 	{"Endpoint/Report", NULL, authorize_reader, etcd_report},
 	{"Endpoint/Publish", NULL, authorize_reader, etcd_publish_urls},
 	{"Endpoint/Metrics", NULL, authorize_reader, etcd_metrics},
+	{"Endpoint/Login", decode_auth, authorize_login, etcd_login, NULL, EXEMPT_NOBODY},
+	{"Endpoint/RenewTokens", NULL, authorize_renew_tokens, etcd_renew_tokens},
 
 	/* For store.import(). */
 	{"Import/Note", NULL, authorize_all, etcd_note_import},
@@ -163,21 +197,51 @@ find_method(const char *name)
 	return &unknown;
 }
 
-/* Authenticate, decode and authorize a call.  Returns NULL, or why it is refused. */
+static bool
+is_admitted_anonymously(const EtcdMethod *method, const EtcdClient *client)
+{
+	return client->error == &ETCD_NO_USER && method->exempt == EXEMPT_ANONYMOUS;
+}
+
+/* Authenticate, decode and authorize a call by this member's state. */
+static const EtcdError *
+check_call(const EtcdMethod *method, EtcdCall *call)
+{
+	const EtcdClient *client = call->client = client_identify(call->view, call->role);
+	const EtcdError *error;
+
+	if (client->error != NULL && !is_admitted_anonymously(method, client))
+		return client->error;
+	error = method->decode ? method->decode(call->request, &call->decoded) : NULL;
+	if (error != NULL || is_admitted_anonymously(method, client))
+		return error;
+	if (method->exempt != EXEMPT_NOBODY && client_is_unrestricted(client))
+		return NULL;
+	return method->authorize ? method->authorize(client, &call->decoded) : &ETCD_DENIED;
+}
+
+/*
+ * Admit a call, or return why it is refused.
+ *
+ * This member may not have applied a login, grant or revocation that another one has
+ * acknowledged.  Verdicts that depend on those are confirmed after the batch's barrier.
+ */
 static const EtcdError *
 admit(const EtcdMethod *method, EtcdCall *call)
 {
-	const EtcdError *error = etcd_find_role(call->role, &call->judged);
-	bool		exempt = error == &ETCD_NO_USER && method->exempt == EXEMPT_ANONYMOUS;
+	static const EtcdError unconfirmed = {ETCD_UNAVAILABLE, ERROR_TIMED_OUT};
+	const EtcdError *error = check_call(method, call);
 
-	if (error != NULL && !exempt)
+	if (call->client->is_current || !call->client->is_doubtful)
 		return error;
-	error = method->decode ? method->decode(call->request, &call->decoded) : NULL;
-	if (error != NULL || exempt)
-		return error;
-	if (method->exempt != EXEMPT_NOBODY && key_policy_is_unrestricted(call->judged))
+	if (error == NULL && method->is_local != NULL && method->is_local(&call->decoded))
 		return NULL;
-	return method->authorize ? method->authorize(call->judged, &call->decoded) : &ETCD_DENIED;
+
+	/* Bad credentials must not make the batch's other calls wait for an election. */
+	if (error != NULL && status_copy()->leader == 0)
+		return &unconfirmed;
+	(void) etcd_open_view(call->view, true);
+	return check_call(method, call);
 }
 
 static const EtcdError *

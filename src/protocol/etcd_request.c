@@ -162,17 +162,6 @@ etcd_decode_delete(Bytes message, DeleteRequest *request)
 	return request->range.key.length == 0 ? &ETCD_EMPTY_KEY : NULL;
 }
 
-char *
-etcd_decode_name(Bytes message)
-{
-	ProtobufField fields[2];
-	Bytes		name;
-
-	(void) read_fields(message, fields, lengthof(fields));
-	name = field_bytes(&fields[1]);
-	return pnstrdup(name.data, name.length);
-}
-
 const EtcdError *
 etcd_decode_watch(Bytes message, KeyRange *range)
 {

@@ -212,9 +212,6 @@ extern const EtcdError *etcd_decode_txn(Bytes message, int max_ops, KeyTxn *requ
 /* Decode a transaction that etcd_decode_txn() has accepted, under any member's setting. */
 extern const EtcdError *etcd_decode_accepted_txn(Bytes message, KeyTxn *request);
 
-/* Return the name in an AuthenticateRequest, palloc'd. */
-extern char *etcd_decode_name(Bytes message);
-
 /* Decode what a WatchCreateRequest is about. */
 extern const EtcdError *etcd_decode_watch(Bytes message, KeyRange *range);
 

@@ -75,6 +75,15 @@ typedef enum EtcdCode
  */
 #define ETCD_CONTROL_PACKET_BYTES	16384
 
+/* The first character of a token, and how often store-etcd reports the tokens in use. */
+#define ETCD_TOKEN_OF_ROLE		'r'
+#define ETCD_TOKEN_OF_USER		'u'
+#define ETCD_TOKEN_REPORT_MS	1000
+
+/* Bytes of the name of an etcd user or role, and of a password. */
+#define ETCD_MAX_NAME			255
+#define ETCD_MAX_PASSWORD		1024
+
 /* Upper bound of the configurable request size, and etcd's allowance for gRPC overhead. */
 #define ETCD_REQUEST_BYTES_LIMIT	(10 * 1024 * 1024)
 #define ETCD_GRPC_OVERHEAD_BYTES	(512 * 1024)
@@ -145,6 +154,8 @@ enum
 
 	PB_AUTHENTICATE_NAME = 1,
 	PB_AUTHENTICATE_PASSWORD = 2,
+
+	PB_RENEW_TOKENS = 1,
 
 	PB_METRICS_TEXT = 2,
 };

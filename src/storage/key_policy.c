@@ -169,6 +169,21 @@ cover(const List *spans, KeySpan wanted)
 	return false;
 }
 
+List *
+key_spans_add(List *spans, const KeyRange *range)
+{
+	KeySpan    *span = palloc(sizeof(KeySpan));
+
+	*span = span_of(range);
+	return lappend(spans, span);
+}
+
+bool
+key_spans_cover(const List *spans, const KeyRange *range)
+{
+	return cover(spans, span_of(range));
+}
+
 /* Tell whether the policies for a command admit all of a span, or any if that is NULL. */
 static bool
 admit(Relation keys, Oid role, char command, const KeySpan *wanted)

@@ -15,6 +15,7 @@
 #define STORE_KEY_POLICY_H
 
 #include "common/store.h"
+#include "nodes/pg_list.h"
 #include "protocol/etcd_request.h"
 
 typedef enum KeyUse
@@ -33,5 +34,9 @@ extern bool key_policy_is_unrestricted(Oid role);
  * privilege: SELECT to read, INSERT to write.
  */
 extern bool key_policy_admits(Oid role, KeyUse use, const KeyRange *range);
+
+/* Collect ranges, and tell whether together they include all of another. */
+extern List *key_spans_add(List *spans, const KeyRange *range);
+extern bool key_spans_cover(const List *spans, const KeyRange *range);
 
 #endif							/* STORE_KEY_POLICY_H */

@@ -569,6 +569,8 @@ key_request_execute(KeyStore *store, KeyMethod method, Bytes request, StringInfo
 		case KEY_LEASE_REVOKE:
 			error = request_revoke(store, request, buf);
 			break;
+		case KEY_AUTH:			/* see apply_keys() */
+			break;
 	}
 	*revision = current_revision(store);
 	return error;

@@ -27,6 +27,7 @@ typedef enum KeyMethod
 	KEY_COMPACT = 4,
 	KEY_LEASE_GRANT = 5,
 	KEY_LEASE_REVOKE = 6,
+	KEY_AUTH = 10,				/* since version 2; see auth_store.h */
 	KEY_LEASE_EXPIRE = 20,		/* command version 2: revoke one particular grant */
 	KEY_RECORD = 21,			/* command version 2: change store.cluster_data */
 

@@ -22,6 +22,7 @@
 #include "common/compat.h"
 #include "resource/hash.h"
 #include "executor/spi.h"
+#include "storage/auth_store.h"
 #include "storage/cluster_data.h"
 #include "storage/event_history.h"
 #include "storage/key_identity.h"
@@ -660,8 +661,12 @@ apply_keys(const Command *command, uint64 index, Outcome *outcome)
 	initStringInfo(&answer);
 	appendStringInfoSpaces(&answer, VARHDRSZ + KEY_ANSWER_MESSAGE);
 	key_store_begin_entry(keys, (int64) index, command);
-	error = key_request_execute(keys, (KeyMethod) command->key_method, command->key_request,
-								&answer, &revision, NULL);
+	revision = key_store_revision(keys);
+	if (command->key_method == KEY_AUTH && command->version >= 2)
+		error = auth_apply(command->key_request, command->time);
+	else
+		error = key_request_execute(keys, (KeyMethod) command->key_method, command->key_request,
+									&answer, &revision, NULL);
 	if (error == NULL && key_store_answer_is_cut(keys))
 		error = &ETCD_ANSWER_TOO_LARGE;
 	if (error != NULL)

@@ -34,6 +34,7 @@ END
 $server = IPC::Run::start(
 	[
 		$etcd, '--data-dir', "$data/etcd", '--unsafe-no-fsync', '--log-level', 'error',
+		'--bcrypt-cost', 4, '--auth-token-ttl', 3600,
 		'--listen-client-urls', "http://127.0.0.1:$etcd_port",
 		'--advertise-client-urls', "http://127.0.0.1:$etcd_port",
 		'--listen-peer-urls', $peer, '--initial-advertise-peer-urls', $peer,

@@ -60,5 +60,4 @@ fuzz_one(const char *data, Size length)
 		REQUIRE(!txn_is_serializable(&txn) || txn_is_read_only(&txn) || txn.n_compares >= 0);
 	}
 	(void) etcd_decode_numbers(request, numbers, 2);
-	REQUIRE(strlen(etcd_decode_name(request)) <= length);
 }

@@ -143,7 +143,7 @@ like(refusal($plain, '/app/a', '-H',
 		'Authorization: ' . log_in($plain, 'other', 'secret')->{token}),
 	qr/permission denied/, 'a role without a grant may nothing');
 
-# A token, signed as the members do it; they count seconds from the year 2000.
+# A token as members of release 0.1 sign it; they count seconds from the year 2000.
 my ($leader) = $cluster->wait_for_leader;
 my $secret = pack 'H*', $leader->safe_psql('postgres', 'SELECT store_internal.raft_secret()');
 sub sign_token
@@ -200,7 +200,7 @@ my $late = watch('/app/a', sign_token('app', 5));
 unlike($robbed->{told} . $late->{told}, qr/canceled/, 'watchers with the right begin');
 $plain->safe_psql('postgres', q{SELECT store.revoke_keys('other', 'read', '/other/')});
 is_told($robbed, $denied, 'a watcher ends when its role has lost the right');
-is_told($late, qr/invalid auth token/, 'and when its token has expired');
+is_told($late, qr/invalid auth token/, 'and when a token in that format has expired');
 
 # A role that may not log in any more, with a token that is still good.
 $plain->safe_psql('postgres', 'ALTER ROLE app NOLOGIN');

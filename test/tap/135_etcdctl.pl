@@ -123,7 +123,7 @@ my @tries = (
 		'defrag', 'defrag --cluster', qr/(?:.*Finished.*\n){2}/, '', undef,
 		'answers; there is nothing to do, for PostgreSQL tidies up by itself'
 	],
-	[ 'auth status', 'auth status', qr/Authentication Status: true/ ],
+	[ 'auth status', 'auth status', qr/Authentication Status: false/ ],
 	[
 		'check perf', 'check perf', qr/^/, '', has_key('/etcdctl-check-perf/'),
 		'writes for a minute, and judges the machine'
@@ -138,18 +138,21 @@ my @tries = (
 	[ 'member update', 'member update 2 --peer-urls=http://127.0.0.1:1' ],
 	[ 'snapshot save', "snapshot save $folder/saved --endpoints=$endpoints[0]" ],
 	(map { [ "downgrade $_", "downgrade $_ 3.5" ] } qw(validate enable cancel)),
-	[ 'auth enable', 'auth enable' ],
-	[ 'auth disable', 'auth disable' ],
-	[ 'user add', 'user add app:secret' ],
-	[ 'user passwd', 'user passwd app --interactive=false', undef, "secret\n" ],
-	[ 'user grant-role', 'user grant-role app reader' ],
-	[ 'user revoke-role', 'user revoke-role app reader' ],
-	(map { [ "user $_", "user $_ app" ] } qw(get delete)),
-	[ 'user list', 'user list' ],
-	[ 'role grant-permission', 'role grant-permission reader read a' ],
-	[ 'role revoke-permission', 'role revoke-permission reader a' ],
-	(map { [ "role $_", "role $_ reader" ] } qw(add get delete)),
-	[ 'role list', 'role list' ]);
+	[ 'role add', 'role add reader', qr/Role reader created/ ],
+	[ 'role grant-permission', 'role grant-permission reader read a', qr/Role reader updated/ ],
+	[ 'role get', 'role get reader', qr/KV Read:\s+a$/m ],
+	[ 'role list', 'role list', qr/^reader$/ ],
+	[ 'role revoke-permission', 'role revoke-permission reader a', qr/key a is revoked/ ],
+	[ 'role delete', 'role delete reader', qr/Role reader deleted/ ],
+	[ 'user add', 'user add root:first', qr/User root created/ ],
+	[ 'user passwd', 'user passwd root --interactive=false', qr/Password updated/, "secret\n" ],
+	[ 'user grant-role', 'user grant-role root root', qr/is granted to user root/ ],
+	[ 'user get', 'user get root', qr/Roles: root/ ],
+	[ 'user list', 'user list', qr/^root$/ ],
+	[ 'auth enable', 'auth enable', qr/Authentication Enabled/ ],
+	[ 'auth disable', '--user root:secret auth disable', qr/Authentication Disabled/ ],
+	[ 'user revoke-role', 'user revoke-role root root', qr/is revoked from user root/ ],
+	[ 'user delete', 'user delete root', qr/User root deleted/ ]);
 
 # These ask no server.
 my @local = ('completion', 'help', 'migrate', 'options', 'snapshot restore', 'snapshot status',

@@ -132,10 +132,13 @@ func main() {
 	}
 	started := time.Now()
 	differences := run(pair, *seed, *requests)
+	if differences == 0 {
+		differences = runAuth(pair, *seed, *requests/authShare)
+	}
 	printCounts()
 	if differences > 0 {
 		os.Exit(1)
 	}
-	fmt.Printf("%d requests were answered equally, in %d s\n", *requests,
+	fmt.Printf("%d requests were answered equally, in %d s\n", *requests+*requests/authShare,
 		int(time.Since(started).Seconds()))
 }

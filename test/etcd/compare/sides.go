@@ -14,6 +14,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/encoding/prototext"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -31,6 +32,7 @@ type answer struct {
 type side struct {
 	conn      *grpc.ClientConn
 	revisions []int64
+	token     string // sent with each request, unless empty
 }
 
 // A pair is the etcd, and the store.
@@ -66,6 +68,9 @@ func headerOf(message proto.Message) *pb.ResponseHeader {
 func (s *side) ask(request proto.Message) (a answer) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
+	if s.token != "" {
+		ctx = metadata.AppendToOutgoingContext(ctx, "token", s.token)
+	}
 	request = proto.Clone(request)
 	s.useOwnRevisions(request)
 	kv, lease := pb.NewKVClient(s.conn), pb.NewLeaseClient(s.conn)
@@ -91,7 +96,7 @@ func (s *side) ask(request proto.Message) (a answer) {
 	case *pb.LeaseKeepAliveRequest:
 		a.message, a.err = keepAlive(ctx, lease, r)
 	default:
-		panic(fmt.Sprintf("no call for %T", r))
+		a.message, a.err = invokeAuth(ctx, s.conn, r)
 	}
 	return a
 }

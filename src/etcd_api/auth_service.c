@@ -1,0 +1,296 @@
+/*-------------------------------------------------------------------------
+ *
+ * auth_service.c
+ *	  etcd's Auth service: logins, users and roles.
+ *
+ * Passwords end here.  Commands are built from named fields only, and carry a salted
+ * SCRAM-SHA-256 verifier in place of the password.
+ *
+ * Copyright (c) 2026, store contributors
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "api/api.h"
+#include "api/write.h"
+#include "etcd_api/auth.h"
+
+#include "etcd_api/token.h"
+#include "libpq/crypt.h"
+#include "storage/cluster_data.h"
+
+/* Protobuf field numbers. */
+enum
+{
+	PB_AUTHENTICATE_TOKEN = 2,
+	PB_AUTH_STATUS_ENABLED = 2,
+	PB_AUTH_STATUS_REVISION = 3,
+	PB_AUTH_ITEMS = 2,			/* in the Get and List responses */
+	PB_OPTIONS_NO_PASSWORD = 1
+};
+
+static const EtcdError LOGIN_FAILED = {ETCD_INVALID_ARGUMENT, ERROR_AUTH_FAILED};
+static const EtcdError NOT_ENABLED =
+{ETCD_FAILED_PRECONDITION, "etcdserver: authentication is not enabled"};
+static const EtcdError NO_PASSWORD_USER =
+{ETCD_UNKNOWN, "auth: authentication failed, password was given for no password user"};
+static const EtcdError PERMISSION_NOT_GIVEN =
+{ETCD_INVALID_ARGUMENT, "etcdserver: permission not given"};
+static const EtcdError INVALID_PASSWORD = {
+	ETCD_INVALID_ARGUMENT,
+	"store: a password must be at most " CppAsString2(ETCD_MAX_PASSWORD) " bytes without NUL"
+};
+static const EtcdError HASHED_PASSWORD =
+{ETCD_UNIMPLEMENTED, "store: hashedPassword is not supported; send the password"};
+
+static Snapshot
+current_snapshot(EtcdCall *call)
+{
+	(void) etcd_open_view(call->view, true);
+	return call->view->snapshot;
+}
+
+static char *
+to_string(Bytes bytes)
+{
+	return pnstrdup(bytes.data, bytes.length);
+}
+
+/* ------------------------------------------------------------------------
+ * Logins
+ * ------------------------------------------------------------------------
+ */
+
+/* Add a prefix: encrypt_password() returns a password that looks like a verifier unchanged. */
+static char *
+tag_password(Bytes password)
+{
+	return psprintf("etcd:%s", to_string(password));
+}
+
+static char *
+make_verifier(Bytes password)
+{
+	return encrypt_password(PASSWORD_TYPE_SCRAM_SHA_256, "", tag_password(password));
+}
+
+/* Verify a password; an empty one never matches.  The time taken does not reveal user names. */
+static bool
+password_matches(const char *name, Bytes password, Bytes verifier)
+{
+	const char *detail;
+
+	if (verifier.length > 0 && password.length > 0)
+		return plain_crypt_verify(name, to_string(verifier), tag_password(password),
+								  &detail) == STATUS_OK;
+	(void) make_verifier(password);
+	return false;
+}
+
+/*
+ * Log in an etcd user.  ETCD_DENIED tells store-etcd to have PostgreSQL check the password
+ * of the role with that name instead.
+ */
+const EtcdError *
+etcd_login(EtcdCall *call, StringInfo buf)
+{
+	const AuthRequest *request = &call->decoded.auth;
+	const char *name = to_string(request->name);
+	Snapshot	snapshot = current_snapshot(call);
+	bool		is_required = client_auth_is_required(snapshot);
+	bool		is_role = OidIsValid(client_find_role(name));
+	AuthUser	user;
+	bool		is_user = auth_get_user(snapshot, request->name, &user);
+
+	etcd_close_view(call->view);
+	if (is_role && !(is_user && is_required))
+		return &ETCD_DENIED;
+	if (!is_required)
+		return &NOT_ENABLED;
+	if (password_matches(name, request->argument, user.verifier))
+	{
+		response_bytes(buf, PB_AUTHENTICATE_TOKEN,
+					   bytes_from_string(token_issue_for_user(name, user.verifier)));
+		return NULL;
+	}
+	if (is_role)
+		return &ETCD_DENIED;
+	ereport(LOG,
+			(errcode(ERRCODE_INVALID_PASSWORD),
+			 is_user ? errmsg("password authentication failed for etcd user \"%s\"", name) :
+			 errmsg("password authentication failed for an unknown etcd user"),
+			 errhidestmt(true), errhidecontext(true)));
+	return is_user && user.verifier.length == 0 ? &NO_PASSWORD_USER : &LOGIN_FAILED;
+}
+
+/* Issue a token for a PostgreSQL role that the caller can act as. */
+const EtcdError *
+etcd_authenticate(EtcdCall *call, StringInfo buf)
+{
+	response_bytes(buf, PB_AUTHENTICATE_TOKEN,
+				   bytes_from_string(token_issue_for_role(to_string(call->decoded.auth.name))));
+	return NULL;
+}
+
+/* ------------------------------------------------------------------------
+ * Reads
+ * ------------------------------------------------------------------------
+ */
+
+const EtcdError *
+etcd_auth_status(EtcdCall *call, StringInfo buf)
+{
+	Snapshot	snapshot = current_snapshot(call);
+
+	response_number(buf, PB_AUTH_STATUS_ENABLED, client_auth_is_required(snapshot));
+	response_number(buf, PB_AUTH_STATUS_REVISION, auth_get_state(snapshot).revision);
+	return NULL;
+}
+
+static bool
+append_name(void *buf, Bytes name, Bytes value)
+{
+	response_bytes(buf, PB_AUTH_ITEMS, name);
+	return true;
+}
+
+const EtcdError *
+etcd_user_list(EtcdCall *call, StringInfo buf)
+{
+	cluster_data_scan(current_snapshot(call), AUTH_USER_SECTION, append_name, buf);
+	return NULL;
+}
+
+const EtcdError *
+etcd_role_list(EtcdCall *call, StringInfo buf)
+{
+	cluster_data_scan(current_snapshot(call), AUTH_ROLE_SECTION, append_name, buf);
+	return NULL;
+}
+
+const EtcdError *
+etcd_user_get(EtcdCall *call, StringInfo buf)
+{
+	AuthUser	user;
+	ListCell   *lc;
+
+	if (!auth_get_user(current_snapshot(call), call->decoded.auth.name, &user))
+		return &AUTH_USER_NOT_FOUND;
+	foreach(lc, user.roles)
+		response_bytes(buf, PB_AUTH_ITEMS, *(Bytes *) lfirst(lc));
+	return NULL;
+}
+
+const EtcdError *
+etcd_role_get(EtcdCall *call, StringInfo buf)
+{
+	AuthPermission all_keys = {AUTH_READ_WRITE, {{"", 0}, {"", 1}}};
+	List	   *permissions;
+
+	if (!auth_get_role(current_snapshot(call), call->decoded.auth.name, &permissions))
+		return &AUTH_ROLE_NOT_FOUND;
+	if (bytes_compare(call->decoded.auth.name, AUTH_ROOT) == 0)
+		permissions = list_make1(&all_keys);
+	auth_append_permissions(buf, PB_AUTH_ITEMS, permissions);
+	return NULL;
+}
+
+/* ------------------------------------------------------------------------
+ * Writes
+ * ------------------------------------------------------------------------
+ */
+
+static const EtcdError *
+propose(EtcdCall *call, AuthOp op, const AuthRequest *request)
+{
+	api_require_version(2, "etcd user management");
+	return call_write(call, KEY_AUTH, auth_encode(op, request));
+}
+
+static const EtcdError *
+propose_password(EtcdCall *call, AuthOp op)
+{
+	Bytes		password = call->decoded.auth.argument;
+	AuthRequest request = {.name = call->decoded.auth.name};
+
+	if (password.length > ETCD_MAX_PASSWORD || memchr(password.data, '\0', password.length))
+		return &INVALID_PASSWORD;
+	request.argument = bytes_from_string(make_verifier(password));
+	return propose(call, op, &request);
+}
+
+const EtcdError *
+etcd_user_add(EtcdCall *call, StringInfo buf)
+{
+	const AuthRequest *request = &call->decoded.auth;
+	ProtobufField options[PB_OPTIONS_NO_PASSWORD + 1];
+
+	if (!protobuf_read(request->extra.data, request->extra.length, options, lengthof(options)))
+		return &ETCD_MALFORMED;
+	if (options[PB_OPTIONS_NO_PASSWORD].value != 0)
+		return propose(call, AUTH_USER_ADD, &(AuthRequest) {.name = request->name});
+	return propose_password(call, AUTH_USER_ADD);
+}
+
+const EtcdError *
+etcd_user_change_password(EtcdCall *call, StringInfo buf)
+{
+	if (call->decoded.auth.argument.length == 0 && call->decoded.auth.extra.length > 0)
+		return &HASHED_PASSWORD;
+	return propose_password(call, AUTH_USER_SET_PASSWORD);
+}
+
+const EtcdError *
+etcd_role_grant(EtcdCall *call, StringInfo buf)
+{
+	if (!call->decoded.auth.has_argument)
+		return &PERMISSION_NOT_GIVEN;
+	return propose(call, AUTH_ROLE_GRANT, &call->decoded.auth);
+}
+
+const EtcdError *
+etcd_auth_enable(EtcdCall *call, StringInfo buf)
+{
+	return propose(call, AUTH_ENABLE, &call->decoded.auth);
+}
+
+const EtcdError *
+etcd_auth_disable(EtcdCall *call, StringInfo buf)
+{
+	return propose(call, AUTH_DISABLE, &call->decoded.auth);
+}
+
+const EtcdError *
+etcd_user_delete(EtcdCall *call, StringInfo buf)
+{
+	return propose(call, AUTH_USER_DELETE, &call->decoded.auth);
+}
+
+const EtcdError *
+etcd_user_grant(EtcdCall *call, StringInfo buf)
+{
+	return propose(call, AUTH_USER_GRANT, &call->decoded.auth);
+}
+
+const EtcdError *
+etcd_user_revoke(EtcdCall *call, StringInfo buf)
+{
+	return propose(call, AUTH_USER_REVOKE, &call->decoded.auth);
+}
+
+const EtcdError *
+etcd_role_add(EtcdCall *call, StringInfo buf)
+{
+	return propose(call, AUTH_ROLE_ADD, &call->decoded.auth);
+}
+
+const EtcdError *
+etcd_role_delete(EtcdCall *call, StringInfo buf)
+{
+	return propose(call, AUTH_ROLE_DELETE, &call->decoded.auth);
+}
+
+const EtcdError *
+etcd_role_revoke(EtcdCall *call, StringInfo buf)
+{
+	return propose(call, AUTH_ROLE_REVOKE, &call->decoded.auth);
+}
