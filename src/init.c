@@ -19,6 +19,7 @@
 #include "admin/hooks.h"
 #include "transport/socket_passing.h"
 #include "ipc/lease_clock.h"
+#include "ipc/lease_sightings.h"
 #include "ipc/raft_queue.h"
 #include "api/hooks.h"
 #include "ipc/listeners.h"
@@ -54,7 +55,7 @@ static const SharedMemory *const memory[] = {
 	&answer_data_memory, &read_index_memory, &applied_digests_memory, &watchers_memory,
 	&listeners_memory, &copy_memory, &end_session_memory, &incarnation_memory,
 	&reserved_connections_memory, &resolver_memory, &tid_cache_memory, &range_counts_memory,
-	&lease_clock_memory, &token_secret_memory, &endpoint_memory
+	&lease_clock_memory, &lease_sightings_memory, &token_secret_memory, &endpoint_memory
 };
 
 static Size

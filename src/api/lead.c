@@ -21,11 +21,18 @@
 #include "common/compat.h"
 #include "executor/spi.h"
 #include "funcapi.h"
+#include "ipc/lease_sightings.h"
 #include "ipc/node_status.h"
 #include "ipc/watchers.h"
 #include "utils/builtins.h"
 
 STORE_FUNCTION(store_lead);
+
+/* A loser's fence compares with resource version 0, which no object has. */
+#define TAKE_LEASE_QUERY \
+	"SELECT leads, leader, resource_version, CASE WHEN leads THEN fence" \
+	" ELSE pg_catalog.jsonb_set(fence, '{0,resourceVersion}', '\"0\"') END, duration" \
+	" FROM store_internal.take_lease($1, $2, $3, $4, $5)"
 
 /* Of store_internal.take_lease(), counted from 1; the first four are those of store.lead(). */
 enum
@@ -41,7 +48,7 @@ typedef struct Lease
 {
 	bool		leads;
 	int64		version;
-	int64		duration_s;		/* that it is to last after each renewal */
+	uint64		deadline_ms;	/* for a loser: when it may take over this version */
 } Lease;
 
 /* The arguments are name, holder, duration in seconds and namespace; take_lease() adds one. */
@@ -49,6 +56,7 @@ typedef struct Candidate
 {
 	ReturnSetInfo *result;
 	Datum		arguments[5];
+	uint64		epoch;
 } Candidate;
 
 /*
@@ -64,12 +72,12 @@ take_lease(Candidate *candidate, int64 too_old)
 	TupleDesc	desc;
 	Datum		values[LEASE_DURATION];
 	bool		isnull[LEASE_DURATION];
-	Lease		lease;
+	Lease		lease = {0};
 
 	candidate->arguments[4] = Int64GetDatum(too_old);
 	statement_enter(&scope);
 	SPI_connect();
-	if (SPI_execute_with_args("SELECT * FROM store_internal.take_lease($1, $2, $3, $4, $5)",
+	if (SPI_execute_with_args(TAKE_LEASE_QUERY,
 							  lengthof(types), types, candidate->arguments, NULL, false,
 							  1) != SPI_OK_SELECT || SPI_processed != 1)
 		elog(ERROR, "could not look at the Lease");
@@ -78,7 +86,11 @@ take_lease(Candidate *candidate, int64 too_old)
 	heap_deform_tuple(row, desc, values, isnull);
 	lease.leads = DatumGetBool(values[LEASE_LEADS - 1]);
 	lease.version = DatumGetInt64(values[LEASE_RESOURCE_VERSION - 1]);
-	lease.duration_s = DatumGetInt32(values[LEASE_DURATION - 1]);
+	if (!lease.leads)
+		lease.deadline_ms = (uint64) Max(DatumGetInt32(values[LEASE_DURATION - 1]), 0) * 1000 +
+			lease_sighting(TextDatumGetCString(candidate->arguments[3]),
+						   TextDatumGetCString(candidate->arguments[0]), candidate->epoch,
+						   lease.version);
 	tuplestore_clear(candidate->result->setResult);
 	tuplestore_putvalues(candidate->result->setResult, candidate->result->setDesc, values, isnull);
 	SPI_finish();
@@ -90,26 +102,23 @@ take_lease(Candidate *candidate, int64 too_old)
 static void
 stand(Candidate *candidate)
 {
-	uint64		epoch = pg_atomic_read_u64(&progress->epoch);
 	uint64		seen = pg_atomic_read_u64(&progress->applied_index);
 	Lease		first = take_lease(candidate, 0);
 	Lease		lease = first;
-	uint64		deadline = monotonic_ms() + (uint64) Max(first.duration_s, 0) * 1000;
 
 	while (!lease.leads && lease.version == first.version)
 	{
 		StatementPause pause;
-		bool		woken;
 
 		statement_pause(candidate->result, &pause);
-		woken = watchers_sleep(&seen, deadline);
+		(void) watchers_sleep(&seen, first.deadline_ms);
 		statement_resume(&pause);
-		if (pg_atomic_read_u64(&progress->epoch) != epoch)
+		if (pg_atomic_read_u64(&progress->epoch) != candidate->epoch)
 			break;
 
 		/* What has left a mark can be seen. */
 		seen = Max(seen, watchers_mark());
-		lease = take_lease(candidate, woken ? 0 : first.version);
+		lease = take_lease(candidate, monotonic_ms() < first.deadline_ms ? 0 : first.version);
 	}
 }
 
@@ -143,6 +152,7 @@ store_lead(PG_FUNCTION_ARGS)
 	api_check_write("store.lead()");
 	api_check_can_wait("store.lead()", "Use isolation level \"read committed\".");
 	InitMaterializedSRF(fcinfo, 0);
+	candidate.epoch = pg_atomic_read_u64(&progress->epoch);
 	watchers_begin(&wanted);
 	PG_TRY();
 	{
