@@ -21,11 +21,13 @@
 #include "common/compat.h"
 #include "workers/listen_rights.h"
 #include "ipc/listeners.h"
+#include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "nodes/parsenodes.h"
 #include "nodes/pg_list.h"
 #include "storage/ipc.h"
 #include "tcop/utility.h"
+#include "utils/builtins.h"
 #include "utils/memutils.h"
 
 static ProcessUtility_hook_type prev_ProcessUtility;
@@ -285,6 +287,26 @@ check_listen(const Listening *which)
 	pfree(session);
 }
 
+/*
+ * Refuse a channel name that the parser has truncated: it would name another namespace.
+ * Only the text of the statement still shows that.
+ */
+static void
+check_not_truncated(const char *channel, const PlannedStmt *pstmt, const char *query)
+{
+	if (!listeners_is_channel(channel) || strlen(channel) < NAMEDATALEN - MAX_MULTIBYTE_CHAR_LEN)
+		return;
+	query += Max(pstmt->stmt_location, 0);
+	if (pstmt->stmt_len > 0)
+		query = pnstrdup(query, pstmt->stmt_len);
+	if (strstr(query, quote_identifier(channel)) == NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_NAME_TOO_LONG),
+				 errmsg("channel name is too long"),
+				 errdetail("Channel names are limited to %d bytes.", NAMEDATALEN - 1),
+				 errhint("Listen to all namespaces of the kind, or use store.watch().")));
+}
+
 /* Read what a statement does about listening; false if nothing. */
 static bool
 read_action(Node *stmt, ListenAction *action)
@@ -318,7 +340,10 @@ process_utility(PlannedStmt *pstmt, const char *queryString, bool readOnlyTree,
 	bool		has_action = read_action(pstmt->utilityStmt, &action);
 
 	if (has_action && action.listen)
+	{
+		check_not_truncated(action.which.channel, pstmt, queryString);
 		check_listen(&action.which);
+	}
 	prev_ProcessUtility(pstmt, queryString, readOnlyTree, context, params, queryEnv, dest, qc);
 	if (has_action)				/* and has not failed */
 		add_action(&action);

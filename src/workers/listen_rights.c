@@ -50,10 +50,7 @@ may_hear_as(Oid role, const char *kind, const char *namespace)
 	return result;
 }
 
-/*
- * Tell whether a role may listen to a channel: to all events its name, perhaps
- * cut, may stand for.
- */
+/* Tell whether a role may read all events of a channel. */
 static bool
 may_listen(const Listening *which)
 {
@@ -61,8 +58,6 @@ may_listen(const Listening *which)
 	char	   *namespace = NULL;
 	char	   *suffix;
 
-	if (strlen(which->channel) >= NAMEDATALEN - 1)
-		kind[0] = '\0';
 	suffix = strchr(kind, '/');
 	if (suffix != NULL)
 		*suffix = '\0';

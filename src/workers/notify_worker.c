@@ -112,8 +112,8 @@ static struct
 	" ORDER BY resource_version, ordinal"
 #define PREVIOUS_QUERY(events) \
 	"SELECT resource_version FROM " events \
-	" WHERE ($1 = ('store.' || kind)::name" \
-	" OR $1 = ('store.' || kind || '.' || namespace)::name)" \
+	" WHERE ($1 = ('store.' || kind)" \
+	" OR $1 = ('store.' || kind || '.' || namespace))" \
 	" AND resource_version > $2 AND resource_version <= $3" \
 	" ORDER BY resource_version DESC LIMIT 1"
 
@@ -216,16 +216,14 @@ publish(const char *channel, uint64 previous, const StringInfo object)
 	worker.n_bytes += worker.payload.len;
 }
 
-/* Write a channel's name, cut as LISTEN cuts it. */
-static void
+/*
+ * Write a channel's name into NAMEDATALEN bytes; false if it does not fit.  Nothing may be
+ * published under a truncated name, which belongs to another kind or namespace.
+ */
+static bool
 channel_name(char *name, const char *base, const char *separator, const char *rest)
 {
-	char	   *whole = psprintf("%s%s%s", base, separator, rest);
-	int			length = pg_mbcliplen(whole, strlen(whole), NAMEDATALEN - 1);
-
-	memset(name, 0, NAMEDATALEN);
-	memcpy(name, whole, length);
-	pfree(whole);
+	return snprintf(name, NAMEDATALEN, "%s%s%s", base, separator, rest) < NAMEDATALEN;
 }
 
 /* ------------------------------------------------------------------------
@@ -246,7 +244,7 @@ make_room(void)
 	hash_seq_init(&scan, worker.channels);
 	while ((entry = hash_seq_search(&scan)) != NULL)
 	{
-		channel_name(with_key, entry->name, "", KEY_SUFFIX);
+		(void) channel_name(with_key, entry->name, "", KEY_SUFFIX);
 		if (!listeners_has(entry->name) && !listeners_has(with_key))
 			(void) hash_search(worker.channels, entry->name, HASH_REMOVE, NULL);
 	}
@@ -326,8 +324,7 @@ publish_on(const char *channel, HeapTuple row, TupleDesc desc, uint64 index)
 	bool		key_only;
 	uint64		previous;
 
-	channel_name(with_key, channel, "", KEY_SUFFIX);
-	key_only = listeners_has(with_key) && strcmp(with_key, channel) != 0;
+	key_only = channel_name(with_key, channel, "", KEY_SUFFIX) && listeners_has(with_key);
 	if (!whole && !key_only)
 	{
 		if (!is_root)
@@ -365,13 +362,10 @@ publish_event(HeapTuple row, TupleDesc desc, uint64 index)
 
 	worker.key.len = 0;			/* nothing is formatted yet */
 	publish_on(LISTENERS_PREFIX, row, desc, index);
-	channel_name(of_kind, LISTENERS_PREFIX, ".", kind);
-	publish_on(of_kind, row, desc, index);
-	if (namespace != NULL)
+	if (channel_name(of_kind, LISTENERS_PREFIX, ".", kind))
 	{
-		channel_name(of_namespace, LISTENERS_PREFIX,
-					 ".", psprintf("%s.%s", kind, namespace));
-		if (strcmp(of_namespace, of_kind) != 0)
+		publish_on(of_kind, row, desc, index);
+		if (namespace != NULL && channel_name(of_namespace, of_kind, ".", namespace))
 			publish_on(of_namespace, row, desc, index);
 	}
 	worker.notified = index;

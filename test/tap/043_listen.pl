@@ -102,10 +102,13 @@ is_deeply(
 is_deeply(versions(grep { $_->[0] eq 'store/key' } @heard), \@made, 'and that of all keys');
 is(scalar(grep { exists $_->[1]{object} } @heard), 0, 'has no objects');
 
-# A long name is cut as LISTEN would cut it.
-my $long = 'n' x 62;
-my $cut = listener(substr("store.Pod.$long", 0, 63));
+# A channel with the longest name does not get the events of longer namespaces.
+my $long = 'n' x 53;
+my $cut = listener("store.Pod.$long");
+put('Pod', "$long-other", 1);
 @heard = hear_until($cut, $made[0] = put('Pod', $long, 1));
+is((StoreCluster::sqlstate($node, qq{LISTEN "store.Pod.$long-other"}))[0],
+	'42622', 'a channel name that would be truncated is refused');
 is_deeply(versions(@heard), [ $made[0] ], 'a long channel is heard');
 $_->quit for $all, $pods, $mine, $keys, $cut;
 
