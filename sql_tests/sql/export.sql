@@ -33,7 +33,7 @@ WHERE object->>'apiVersion' = 'ex.io/v1' ORDER BY ordinality;
 SELECT op, count(*) FROM exported, store.import(object)
 WHERE exported.object->>'apiVersion' = 'ex.io/v1' GROUP BY op;
 
--- a terminating resource comes back as one that is not
+-- a terminating resource stays terminating
 SELECT op FROM store.delete('Thing', 'a', 'export', 'ex.io/v1');
 CREATE TEMP TABLE terminating AS
 	SELECT object FROM store.export() AS e(object) WHERE object->'metadata' ? 'deletionTimestamp';
@@ -45,7 +45,7 @@ SELECT op FROM store.delete('Room', 'cluster-scoped', NULL, 'ex.io/v1');
 SELECT op, (imported.object->'metadata') ? 'deletionTimestamp' AS terminating
 FROM terminating, store.import(terminating.object) AS imported;
 
--- what was deleted is created again, with stamps of its own
+-- what was deleted is created again, with its uid and generation
 SELECT imported.op, pg_temp.stripped(imported.object) = pg_temp.stripped(exported.object) AS same,
 	imported.object#>>'{metadata,uid}' <> exported.object#>>'{metadata,uid}' AS new_uid,
 	imported.object#>>'{metadata,generation}' AS generation,
@@ -54,6 +54,12 @@ FROM exported, store.import(exported.object) AS imported
 WHERE exported.object->>'apiVersion' = 'ex.io/v1' AND exported.object#>>'{metadata,name}' <> 'a';
 SELECT op FROM exported, store.import(exported.object)
 WHERE exported.object->>'apiVersion' = 'ex.io/v1';
+
+-- a copy under another name gets a new uid
+SELECT op, imported.object#>>'{metadata,uid}' <> exported.object#>>'{metadata,uid}' AS new_uid
+FROM exported, store.import(jsonb_set(exported.object, '{metadata,name}', '"copy"')) AS imported
+WHERE exported.object->>'kind' = 'Room';
+SELECT op FROM store.delete('Room', 'copy', NULL, 'ex.io/v1');
 
 -- not resources
 SELECT store.import('{"kind": "Thing"}');

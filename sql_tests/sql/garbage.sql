@@ -156,12 +156,26 @@ SELECT op FROM store.create('{"apiVersion": "example.com/v1", "kind": "Part", "m
 SELECT op FROM store.create('{"apiVersion": "example.com/v1", "kind": "Part", "metadata": {
 	"name": "odd", "namespace": "garbage", "ownerReferences": [{"uid": "no uid"}, {}]}}');
 SELECT pg_temp.left_are('foreign', 'named', 'new', 'odd', 'other');
--- What is made after its owner's deletion, as from a backup, stays.
-SELECT op FROM store.create(jsonb_build_object('apiVersion', 'example.com/v1', 'kind', 'Part',
+-- A dependent created after its owner's deletion is collected, unless it is imported.
+SELECT jsonb_build_object('apiVersion', 'example.com/v1', 'kind', 'Part',
 	'metadata', jsonb_build_object('name', 'late', 'namespace', 'garbage', 'ownerReferences',
 		jsonb_build_array(jsonb_build_object('apiVersion', 'example.com/v1', 'kind', 'Part',
-			'name', 'named', 'uid', :'uid')))));
+			'name', 'named', 'uid', :'uid')))) AS late \gset
+SELECT op FROM store.import(:'late');
+SELECT op FROM store.create(jsonb_set(:'late', '{metadata,name}', '"racing"'));
 SELECT pg_temp.drop('named');
+SELECT pg_temp.left_are('foreign', 'late', 'odd', 'other');
+
+-- Ownership survives an import, even if the collector runs before the owner has arrived.
+SELECT pg_temp.make('saved'), pg_temp.make('saved-child', 'saved');
+CREATE TEMP TABLE backup AS SELECT name, object FROM store.resources WHERE name LIKE 'saved%';
+SELECT pg_temp.drop('saved');
+SELECT pg_temp.left_are('foreign', 'late', 'odd', 'other');
+SELECT op FROM backup, store.import(object) WHERE name = 'saved-child';
+SELECT pg_temp.make('one'), pg_temp.make('two', 'one'), pg_temp.drop('one');
+SELECT pg_temp.left_are('foreign', 'late', 'odd', 'other', 'saved-child');
+SELECT op FROM backup, store.import(object) WHERE name = 'saved';
+SELECT pg_temp.drop('saved');
 SELECT pg_temp.left_are('foreign', 'late', 'odd', 'other');
 
 -- a thousand of them

@@ -3,11 +3,12 @@
  * export.c
  *	  store.export(), import()
  *
- * Resources travel between clusters as objects, and not as rows: what the
- * consensus of one cluster stamped on them means nothing in another.  An import
- * is a put without uid and resourceVersion, which would be preconditions.  The
- * other stamps (generation, creationTimestamp, deletionTimestamp) are replaced as
- * in any put, so that importing what is there already changes nothing.
+ * Resources travel between clusters as objects.  An import is a put without the
+ * preconditions uid and resourceVersion, so importing what is there already
+ * changes nothing.  An administrator's import of an exported object restores it:
+ * it skips admission, which may have become stricter, and keeps the uid, which
+ * dependents refer to.  The order does not matter, because the garbage collector
+ * spares imported dependents whose owner has not arrived yet.
  *
  * A key of etcd's clients travels as {"key": ..., "value": ...}, both in base64, and with
  * the lease that it belongs to, which is granted anew if it is not there.
@@ -17,6 +18,7 @@
  *-------------------------------------------------------------------------
  */
 #include "api/api.h"
+#include "api/definition.h"
 #include "etcd_api/call.h"
 #include "api/disk_full.h"
 #include "api/row_builder.h"
@@ -28,7 +30,10 @@
 #include "executor/spi.h"
 #include "funcapi.h"
 #include "miscadmin.h"
+#include "resource/owners.h"
 #include "resource/resource.h"
+#include "resource/schema.h"
+#include "storage/row_policy.h"
 #include "storage/table_writer.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
@@ -298,15 +303,45 @@ tell_progress(void)
 			(errmsg(UINT64_FORMAT " resources and keys have been imported so far", n_imported)));
 }
 
+/*
+ * Tell whether the role may restore objects of a kind.  It must be able to remove their
+ * validation anyway, and be an administrator: a chosen uid can claim anyone's dependents.
+ */
+static bool
+may_restore(const ResourceKey *key)
+{
+	ResourceKey function;
+	ResourceKey schema;
+
+	admission_key(key, &function);
+	return policy_is_admin() && policy_may_delete(&function) &&
+		(!schema_key(key, &schema) || policy_may_delete(&schema));
+}
+
 static Datum
-import_resource(FunctionCallInfo fcinfo)
+import_resource(FunctionCallInfo fcinfo, Jsonb *object)
 {
 	static const char *const preconditions[] = {"uid", "resourceVersion"};
-	Command		command = {.op = COMMAND_PUT, .reason = REASON_OPERATOR};
+	Command		command = {.op = COMMAND_PUT, .version = api_version()};
+	Preconditions stamps;
 
-	command.body = api_body_argument(fcinfo, 0, "object");
-	object_check(command.body, &command.key);
-	command.body = object_without(command.body, preconditions, lengthof(preconditions));
+	object_check(object, &command.key);
+	if (kind_needs_definition(command.key.kind))
+		api_require_version(2, "a kind that is not CamelCase");
+	object_preconditions(object, &stamps);
+	command.reason = command.version >= 2 ? REASON_IMPORT : REASON_OPERATOR;
+	command.body = object_without(object, preconditions, lengthof(preconditions));
+	if (stamps.resource_version != 0 && is_uid(&stamps.uid) && may_restore(&command.key) &&
+		VARSIZE(command.body) <= STORE_MAX_OBJECT_KB * 1024)
+	{
+		char	   *uid = pnstrdup(stamps.uid.val.string.val, stamps.uid.val.string.len);
+
+		command.admitted = ADMITTED_RESTORED;
+		command.has_uid = command.version >= 2;
+		command.uid = *DatumGetUUIDP(DirectFunctionCall1(uuid_in, CStringGetDatum(uid)));
+	}
+	else
+		command.body = api_limit_size(command.body, "object");
 	return api_perform_as(fcinfo, &command, PERFORM_WHOLE);
 }
 
@@ -322,7 +357,7 @@ store_import(PG_FUNCTION_ARGS)
 	object = PG_GETARG_JSONB_P(0);
 	result = JB_ROOT_IS_OBJECT(object) && member_value(&object->root, "key", &field) &&
 		!member_value(&object->root, "kind", &field) ?
-		import_key(fcinfo, object) : import_resource(fcinfo);
+		import_key(fcinfo, object) : import_resource(fcinfo, object);
 	tell_progress();
 	return result;
 }

@@ -9,7 +9,9 @@
  */
 #include "api/admission.h"
 #include "api/api.h"
+#include "api/definition.h"
 #include "api/lookup.h"
+#include "api/object_meta.h"
 #include "api/write.h"
 
 #include "catalog/namespace.h"
@@ -17,7 +19,6 @@
 #include "catalog/pg_proc.h"
 #include "catalog/pg_type.h"
 #include "common/compat.h"
-#include "ipc/node_status.h"
 #include "miscadmin.h"
 #include "parser/parse_func.h"
 #include "api/openapi.h"
@@ -30,108 +31,11 @@
 #include "storage/row_policy.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
-#include "utils/hsearch.h"
 #include "utils/lsyscache.h"
-#include "utils/memutils.h"
 #include "utils/numeric.h"
 #include "utils/regproc.h"
 #include "utils/syscache.h"
 #include "utils/uuid.h"
-
-/* ------------------------------------------------------------------------
- * What is registered
- * ------------------------------------------------------------------------
- */
-
-#define KIND_NAME_SIZE	512
-
-/* What this session knows of a kind. */
-typedef struct KindRules
-{
-	char		name[KIND_NAME_SIZE];	/* as schema_name() has it; the hash key */
-	Jsonb	   *definition;		/* the CustomResourceDefinition; NULL: none */
-	JsonbContainer *schema;		/* in it; NULL: none */
-	bool		is_served;		/* this version of it */
-	bool		has_status;		/* as a subresource */
-	bool		is_cluster_scoped;
-	char	   *function;		/* NULL: none */
-} KindRules;
-
-static MemoryContext cache_context = NULL;
-static HTAB *cache;
-
-/* Return the cache, empty if anything was registered or given up since the last call. */
-static HTAB *
-open_cache(void)
-{
-	static uint64 as_of = 0;
-	static uint64 epoch = 0;
-	HASHCTL		control = {.keysize = KIND_NAME_SIZE, .entrysize = sizeof(KindRules)};
-	uint64		newest = pg_atomic_read_u64(&progress->registered_index);
-
-	if (cache_context != NULL && as_of == newest &&
-		epoch == pg_atomic_read_u64(&progress->epoch))
-		return cache;
-	pg_read_barrier();
-	/* a function that judges may write, too, and its caller goes on with what it knows */
-	if (cache_context != NULL)
-		MemoryContextSetParent(cache_context, CurTransactionContext);
-	cache_context = NULL;
-	control.hcxt = AllocSetContextCreate(TopMemoryContext, "store admission",
-										 ALLOCSET_DEFAULT_SIZES);
-	cache = hash_create("store admission", 64, &control, HASH_ELEM | HASH_STRINGS | HASH_CONTEXT);
-	cache_context = control.hcxt;
-	as_of = newest;
-	epoch = pg_atomic_read_u64(&progress->epoch);
-	return cache;
-}
-
-/* Return spec.NAME of a resource, a string; NULL if there is none. */
-static char *
-spec_text(Jsonb *resource, const char *name)
-{
-	JsonbValue	value;
-
-	if (resource == NULL || !member_value(member_object(&resource->root, "spec"), name, &value) ||
-		value.type != jbvString)
-		return NULL;
-	return pnstrdup(value.val.string.val, value.val.string.len);
-}
-
-/* Find what the definition says of a version: member "versions" of its spec. */
-static void
-read_version(KindRules *rules, const char *version)
-{
-	JsonbContainer *spec = member_object(&rules->definition->root, "spec");
-	JsonbValue	value;
-	JsonbValue	versions;
-
-	if (!member_value(spec, "versions", &versions) || !value_is_array(&versions))
-		return;
-	rules->is_cluster_scoped = member_is(spec, "scope", "Cluster");
-	array_open(versions.val.binary.data, &versions);
-	for (int i = 0; i < versions.val.array.nElems; i++)
-	{
-		const JsonbValue *element = &versions.val.array.elems[i];
-		JsonbContainer *members = value_is_object(element) ? element->val.binary.data : NULL;
-
-		if (!member_is(members, "name", version))
-			continue;
-		rules->is_served = member_true(members, "served");
-		rules->has_status = member_value(member_object(members, "subresources"), "status", &value);
-		rules->schema = member_object(member_object(members, "schema"), "openAPIV3Schema");
-	}
-}
-
-void
-admission_key(const ResourceKey *key, ResourceKey *of_admission)
-{
-	memset(of_admission, 0, sizeof(*of_admission));
-	of_admission->api_group = SCHEMA_API_GROUP;
-	of_admission->version = SCHEMA_VERSION;
-	of_admission->kind = ADMISSION_KIND;
-	of_admission->name = schema_name(key);
-}
 
 void
 admission_check_role(const ResourceKey *key)
@@ -140,63 +44,12 @@ admission_check_role(const ResourceKey *key)
 		policy_check_admin("store.admit()");
 }
 
-static void
-load_rules(KindRules *rules, const ResourceKey *key)
-{
-	ResourceKey definition = {
-		.api_group = DEFINITION_GROUP, .version = "v1", .kind = DEFINITION_KIND
-	};
-	ResourceKey place;
-
-	admission_key(key, &place);
-	rules->function = spec_text(api_stored(&place), "function");
-	if (!schema_key(key, &place))
-		return;
-	definition.name = spec_text(api_stored(&place), "definition");
-	if (definition.name != NULL)
-		rules->definition = api_stored(&definition);
-	if (rules->definition != NULL)
-		read_version(rules, key->version);
-}
-
-/* Return what is registered for a kind; NULL: nothing. */
-static const KindRules *
-find_rules(const ResourceKey *key)
-{
-	char	   *name;
-	HTAB	   *known;
-	KindRules	rules = {.definition = NULL};
-	KindRules  *found;
-	MemoryContext caller;
-
-	/* then a write looks into no table, and waits for no lock of others on it */
-	if (pg_atomic_read_u64(&progress->registered_index) == 0)
-		return NULL;
-	name = schema_name(key);
-	known = open_cache();
-	if (strlen(name) >= KIND_NAME_SIZE)
-		return NULL;
-	found = hash_search(known, name, HASH_FIND, NULL);
-	if (found == NULL)
-	{
-		int			level = api_limit_locks();
-
-		caller = MemoryContextSwitchTo(cache_context);
-		load_rules(&rules, key);
-		MemoryContextSwitchTo(caller);
-		AtEOXact_GUC(true, level);
-		strlcpy(rules.name, name, KIND_NAME_SIZE);
-		found = hash_search(known, name, HASH_ENTER, NULL);
-		*found = rules;
-	}
-	pfree(name);
-	return found->definition != NULL || found->function != NULL ? found : NULL;
-}
-
 bool
 admission_is_wanted(const ResourceKey *key)
 {
-	return find_rules(key) != NULL;
+	const KindRules *rules = definition_find(key);
+
+	return rules->definition != NULL || rules->function != NULL || kind_needs_definition(key->kind);
 }
 
 /* ------------------------------------------------------------------------
@@ -279,23 +132,61 @@ call_function(const KindRules *rules, const ResourceKey *key, Jsonb *object, Jso
 	return DatumGetJsonbP(result);
 }
 
-/* Return the object as it is to be stored, or raise an ERROR that says what is wrong with it. */
+/* Return a stored object, or NULL, as the current schema sees it: pruned and defaulted. */
 static Jsonb *
-judge(const KindRules *rules, const ResourceKey *key, Jsonb *object, Jsonb *stored)
+conform(const KindRules *rules, Jsonb *stored)
 {
+	Problems	ignored;
+
+	if (stored == NULL || rules->schema == NULL)
+		return stored;
+	problems_init(&ignored);
+	return openapi_complete(rules->schema, stored, stored, &ignored);
+}
+
+/* Check a kind like "postgresql".  A backup may list its objects before its definition. */
+static void
+check_kind(const KindRules *rules, const Command *command, Jsonb *stored)
+{
+	if (!kind_needs_definition(command->key.kind))
+		return;
+	if (rules->definition == NULL && stored == NULL && command->reason != REASON_IMPORT)
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("kind \"%s\" of %s is not registered", command->key.kind,
+						key_api_version(&command->key)),
+				 errhint("Write the kind as in a manifest, such as \"Pod\", or pass its CustomResourceDefinition to store.register().")));
+}
+
+/*
+ * Return the object as it is to be stored, or raise an ERROR that says what is wrong with it.
+ * previous is conform() of stored.
+ */
+static Jsonb *
+judge(const KindRules *rules, const Command *command, Jsonb *object, Jsonb *stored, Jsonb *previous)
+{
+	const ResourceKey *key = &command->key;
 	Problems	problems;
 
+	check_kind(rules, command, stored);
 	problems_init(&problems);
+	/* an apply may not name a removed field even if it is stored: it could not be repeated */
+	if (rules->schema != NULL && command->patch_type == PATCH_APPLY)
+		(void) openapi_complete(rules->schema, command->body, NULL, &problems);
 	if (rules->schema != NULL)
-		object = openapi_complete(rules->schema, object, stored, &problems);
+		object = problems.n > 0 ? conform(rules, object) :
+			openapi_complete(rules->schema, object, stored, &problems);
 	if (rules->function != NULL && problems.n == 0)
 	{
 		object = call_function(rules, key, object, stored);
+		object_check(object, &(ResourceKey) {0});
 		if (rules->schema != NULL)
 			object = openapi_complete(rules->schema, object, stored, &problems);
 	}
 	if (rules->schema != NULL)
-		openapi_check(rules->schema, object, &problems);
+		openapi_check(rules->schema, object, previous, writes_status(command), &problems);
+	if (rules->definition != NULL)
+		object_meta_check(&object->root, stored ? &stored->root : NULL, NULL, &problems);
 	if (rules->definition != NULL && !rules->is_served)
 		problems_add(&problems, NULL, "is of version %s, which its definition does not serve",
 					 key->version);
@@ -350,23 +241,33 @@ read_stamps(Jsonb *object, StoredObject *stored)
 	}
 }
 
-/*
- * Compute what the rules would make of a write.  Who owns which fields they find out
- * themselves when they see the result, except for an apply, of which that is a part.
- */
+/* Run the rules of the state machine in this session. */
+static void
+dry_run(Command *write, const StoredObject *current, Outcome *outcome)
+{
+	const pg_uuid_t nobody = {0};
+	ResourceKey place;
+	Jsonb	   *schema = NULL;
+
+	write->version = COMMAND_VERSION;
+	write->time = GetCurrentTimestamp();
+	if (rules_schema_key(write, current, &place))
+		schema = read_stored(&place);
+	work_begin();
+	rules_apply(write, current, schema, current ? current->resource_version + 1 : 1, 0, true,
+				&nobody, outcome);
+}
+
+/* Compute what the rules would make of a write; managedFields only for an apply. */
 static void
 compute(const KindRules *rules, const Command *command, bool whole, const StoredObject *current,
 		Outcome *outcome)
 {
-	const pg_uuid_t nobody = {0};
 	Command		write = *command;
 	StoredObject bare;
-	ResourceKey place;
-	Jsonb	   *schema = NULL;
 	bool		applies = command->patch_type == PATCH_APPLY;
 	bool		leaves_status = rules->has_status && !whole && !writes_status(command);
 
-	write.time = GetCurrentTimestamp();
 	if (applies && leaves_status)
 		write.body = with_status_of(write.body, NULL);
 	if (!applies)
@@ -377,11 +278,7 @@ compute(const KindRules *rules, const Command *command, bool whole, const Stored
 		bare.object = apply_forget_owners(current->object);
 		current = &bare;
 	}
-	if (rules_schema_key(&write, current, &place))
-		schema = read_stored(&place);
-	work_begin();
-	rules_apply(&write, current, schema, current ? current->resource_version + 1 : 1, 0, true,
-				&nobody, outcome);
+	dry_run(&write, current, outcome);
 	if (!applies && leaves_status &&
 		(outcome->event == EVENT_ADDED || outcome->event == EVENT_MODIFIED))
 		outcome->after.object = with_status_of(outcome->after.object,
@@ -447,6 +344,85 @@ proposal_of(const Command *command, const StoredObject *current, Jsonb *object)
 	return proposal;
 }
 
+static bool
+objects_equal(Jsonb *a, Jsonb *b)
+{
+	JsonbValue	x;
+	JsonbValue	y;
+
+	JsonbToJsonbValue(a, &x);
+	JsonbToJsonbValue(b, &y);
+	return value_equals(&x, &y);
+}
+
+/* Return the part of an object whose changes advance its generation. */
+static Jsonb *
+desired_state(const KindRules *rules, Jsonb *object)
+{
+	Fields		fields;
+
+	fields_open(&fields, &object->root, 0);
+	fields_remove(&fields, "metadata");
+	if (rules->has_status)
+		fields_remove(&fields, "status");
+	if (rules->definition == NULL)
+	{
+		JsonbValue *spec = fields_find(&fields, "spec");
+
+		fields_init(&fields, 1);
+		if (spec != NULL)
+			fields_set(&fields, "spec", spec);
+	}
+	return fields_close(&fields, VARSIZE(object));
+}
+
+/*
+ * Judge a computed object and make the command that stores it; *object is updated.  If pinned,
+ * the command requires the resource version of current.
+ *
+ * Everything is compared after defaulting, so a default is never mistaken for a change by the
+ * writer: it advances neither the generation nor the time of a manager.
+ */
+static Command
+admit(const KindRules *rules, const Command *command, const StoredObject *current, bool pinned,
+	  Jsonb **object)
+{
+	const StoredObject *stamps = pinned ? current : NULL;
+	Jsonb	   *stored = current ? current->object : NULL;
+	Jsonb	   *previous = conform(rules, stored);
+	Jsonb	   *result = judge(rules, command, stamp_as(*object, stamps), stored, previous);
+	Command		proposal;
+
+	if (command->patch_type != PATCH_APPLY)
+	{
+		StoredObject base = current ? *current : (StoredObject) {0};
+		Command		update = {
+			.op = current ? COMMAND_UPDATE : COMMAND_CREATE, .key = command->key, .body = result,
+			.manager = command->manager, .subresource = current ? command->subresource : NULL,
+			.reason = command->reason
+		};
+		Outcome		outcome;
+
+		/* Compute managedFields, or leave that and any refusal to the state machine. */
+		*object = result;
+		base.object = previous;
+		dry_run(&update, current ? &base : NULL, &outcome);
+		if (outcome.op == OUTCOME_REFUSED || api_version() < 2)
+			return proposal_of(command, current, result);
+		result = stamp_as(outcome.after.object, stamps);
+	}
+	else if (previous != NULL && objects_equal(apply_forget_times(stamp_as(result, NULL)),
+											   apply_forget_times(stamp_as(previous, NULL))))
+		result = stamp_as(previous, stamps);
+
+	*object = result;
+	proposal = proposal_of(command, current, result);
+	proposal.admitted = previous != NULL &&
+		objects_equal(desired_state(rules, previous), desired_state(rules, result)) ?
+		ADMITTED_SAME_GENERATION : ADMITTED_NEXT_GENERATION;
+	return proposal;
+}
+
 /* ------------------------------------------------------------------------
  * Writing
  * ------------------------------------------------------------------------
@@ -454,9 +430,8 @@ proposal_of(const Command *command, const StoredObject *current, Jsonb *object)
 
 /* Raise a refusal as if it had come from the state machine. */
 pg_noreturn static void
-raise_refusal(const Outcome *outcome, Answer *answer)
+raise_refusal(const Outcome *outcome)
 {
-	answer->kind = ANSWER_REFUSED;
 	ereport(ERROR,
 			(errcode(outcome->sqlstate),
 			 errmsg_internal("%s", outcome->message),
@@ -466,10 +441,11 @@ raise_refusal(const Outcome *outcome, Answer *answer)
 
 /* Do it once.  False if it has to be done again. */
 static bool
-attempt(const KindRules *rules, const Command *command, bool whole, Answer *answer)
+attempt(const Command *command, bool whole, Answer *answer)
 {
 	uint64		index = api_barrier();
-	Jsonb	   *stored = read_stored(&command->key);
+	const KindRules *rules = definition_find(&command->key);
+	Jsonb	   *stored = definition_add_defaults(&command->key, read_stored(&command->key));
 	StoredObject current;
 	StoredObject *base = stored ? &current : NULL;
 	Outcome		outcome;
@@ -479,7 +455,10 @@ attempt(const KindRules *rules, const Command *command, bool whole, Answer *answ
 		read_stamps(stored, &current);
 	compute(rules, command, whole, base, &outcome);
 	if (outcome.op == OUTCOME_REFUSED)
-		raise_refusal(&outcome, answer);
+	{
+		answer->kind = ANSWER_REFUSED;
+		raise_refusal(&outcome);
+	}
 	if (outcome.op == OUTCOME_NOOP)
 	{
 		*answer = (Answer) {.kind = ANSWER_OUTCOME, .op = OUTCOME_NOOP, .index = index};
@@ -496,9 +475,7 @@ attempt(const KindRules *rules, const Command *command, bool whole, Answer *answ
 		/* who may not read is not told what is wrong with an object that is there */
 		if (command->op == COMMAND_PATCH && command->patch_type != PATCH_APPLY)
 			answer->kind = ANSWER_REFUSED;
-		proposal = proposal_of(command, base,
-							   judge(rules, &command->key,
-									 stamp_as(outcome.after.object, base), stored));
+		proposal = admit(rules, command, base, true, &outcome.after.object);
 	}
 	return api_propose(&proposal, answer);
 }
@@ -506,19 +483,27 @@ attempt(const KindRules *rules, const Command *command, bool whole, Answer *answ
 void
 admission_submit(const Command *command, bool whole, Answer *answer)
 {
-	const KindRules *rules = find_rules(&command->key);
-
-	for (int i = 1; rules != NULL; i++)
-	{
+	for (int i = 1; !attempt(command, whole, answer) && i < ADMISSION_MAX_ATTEMPTS; i++)
 		CHECK_FOR_INTERRUPTS();
-		if (attempt(rules, command, whole, answer) || i == ADMISSION_MAX_ATTEMPTS)
-		{
-			request_check_write(answer);
-			return;
-		}
-		rules = find_rules(&command->key);
-	}
-	api_submit(unconstify(Command *, command), answer); /* not registered any more */
+	request_check_write(answer);
+}
+
+Jsonb *
+admission_preview(const Command *command, Jsonb *stored)
+{
+	const KindRules *rules = definition_find(&command->key);
+	StoredObject current;
+	Outcome		outcome;
+
+	if (stored != NULL)
+		read_stamps(stored, &current);
+	compute(rules, command, false, stored ? &current : NULL, &outcome);
+	if (outcome.op == OUTCOME_REFUSED)
+		raise_refusal(&outcome);
+	/* without its admission function the object may be incomplete, so it is not validated */
+	if (rules->function != NULL || outcome.event == EVENT_DELETED)
+		return conform(rules, outcome.after.object);
+	return judge(rules, command, outcome.after.object, stored, conform(rules, stored));
 }
 
 /* ------------------------------------------------------------------------
@@ -551,14 +536,14 @@ find_made(List *made, const ResourceKey *key)
 void
 admission_judge_part(Command *part, List **made)
 {
-	const KindRules *rules = find_rules(&part->key);
+	const KindRules *rules = definition_find(&part->key);
 	MadeObject *before = find_made(*made, &part->key);
-	Jsonb	   *stored = before ? before->after.object : read_stored(&part->key);
+	Jsonb	   *stored = before ? before->after.object :
+		definition_add_defaults(&part->key, read_stored(&part->key));
 	bool		has_body = part->op != COMMAND_DELETE && part->op != COMMAND_PATCH;
 	StoredObject current;
 	StoredObject *base = stored ? &current : NULL;
 	Outcome		outcome;
-	Jsonb	   *object;
 
 	if (before != NULL)
 		current = before->after;
@@ -569,7 +554,8 @@ admission_judge_part(Command *part, List **made)
 	{
 		/* It is refused, or does nothing, unless there is another object by then. */
 		if (has_body)
-			part->body = judge(rules, &part->key, part->body, NULL);
+			part->body = part->op == COMMAND_CREATE ? judge(rules, part, part->body, NULL, NULL) :
+				judge(rules, part, part->body, stored, conform(rules, stored));
 		else if (part->op == COMMAND_PATCH && before == NULL)
 		{
 			part->has_expected = true;
@@ -598,8 +584,5 @@ admission_judge_part(Command *part, List **made)
 	}
 	if (part->op == COMMAND_DELETE)
 		return;
-	object = judge(rules, &part->key, stamp_as(outcome.after.object, stored ? base : NULL),
-				   base ? base->object : NULL);
-	*part = proposal_of(part, base, object);
-	before->after.object = object;
+	*part = admit(rules, part, base, stored != NULL, &before->after.object);
 }

@@ -49,8 +49,11 @@ extern void admission_judge_part(Command *part, List **made);
  */
 extern void admission_check_role(const ResourceKey *key);
 
-/* Make the key of the resource that names the function for a kind. */
-extern void admission_key(const ResourceKey *key, ResourceKey *of_admission);
+/*
+ * Return what an apply would store in place of "stored" (NULL: nothing), for any kind, or raise
+ * its ERROR.  Admission functions are not called, because the role may only be a reader.
+ */
+extern Jsonb *admission_preview(const Command *command, Jsonb *stored);
 
 /*
  * Find the function with a name, f(object jsonb, stored jsonb) or f(object jsonb), that returns

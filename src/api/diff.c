@@ -4,13 +4,16 @@
  *	  store.diff()
  *
  * A diff does in the session what the state machine would do with an apply, on
- * the resource and the schema as the caller may read them.
+ * the resource as the caller may read it.
  *
  * Copyright (c) 2026, store contributors
  *
  *-------------------------------------------------------------------------
  */
+#include "api/admission.h"
 #include "api/api.h"
+#include "api/definition.h"
+#include "api/lookup.h"
 #include "api/row_builder.h"
 #include "api/write.h"
 
@@ -21,7 +24,6 @@
 #include "funcapi.h"
 #include "resource/resource.h"
 #include "resource/schema.h"
-#include "resource/subresource.h"
 #include "utils/array.h"
 #include "utils/builtins.h"
 #include "resource/work.h"
@@ -53,12 +55,13 @@ put_change(FunctionCallInfo fcinfo, const ApplyChange *change)
 Datum
 store_diff(PG_FUNCTION_ARGS)
 {
-	Command		command = {.op = COMMAND_PATCH};
+	static const char *const preconditions[] = {"uid", "resourceVersion"};
+	Command		command = {.op = COMMAND_PATCH, .patch_type = PATCH_APPLY, .force = true};
 	ResourceKey of_schema;
 	Schema		schema;
-	FieldWriter writer = {.time = "", .schema = &schema};
+	FieldWriter writer = {.schema = &schema};
 	ApplyChange *changes;
-	ObjectError error;
+	Jsonb	   *result;
 	Jsonb	   *registered = NULL;
 	Jsonb	   *current;
 	int			n_changes;
@@ -71,31 +74,25 @@ store_diff(PG_FUNCTION_ARGS)
 	api_check_argument(fcinfo, 1, "field_manager");
 
 	InitMaterializedSRF(fcinfo, MAT_SRF_USE_EXPECTED_DESC);
+	current = definition_add_defaults(&command.key, api_get(&command.key));
+	command.body = object_without(command.body, preconditions, lengthof(preconditions));
+	result = admission_preview(&command, current);
 	if (schema_key(&command.key, &of_schema))
-		registered = api_get(&of_schema);
+		registered = api_stored(&of_schema);
 	(void) schema_open(&command.key, registered, &schema);
 	writer.manager = command.manager;
 	writer.subresource = command.subresource;
-	writer.api_version = key_api_version(&command.key);
-	current = api_get(&command.key);
-	if (writes_status(&command))
-		command.body = status_alone(command.body);
 	work_begin();
 	PG_TRY();
 	{
 		work.limited = true;
-		changes = apply_diff(current, command.body, &writer, &n_changes, &error);
+		changes = apply_diff(current, result, &writer, &n_changes);
 	}
 	PG_FINALLY();
 	{
 		work.limited = false;
 	}
 	PG_END_TRY();
-	if (changes == NULL)
-	{
-		error.message = psprintf("the patch does not apply to %s", key_display(&command.key));
-		object_raise(&error);
-	}
 	for (int i = 0; i < n_changes; i++)
 		put_change(fcinfo, &changes[i]);
 	return (Datum) 0;

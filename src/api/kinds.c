@@ -12,6 +12,7 @@
 #include "api/objects.h"
 #include "api/statement_snapshot.h"
 
+#include "catalog/pg_authid.h"
 #include "catalog/pg_type.h"
 #include "executor/spi.h"
 #include "miscadmin.h"
@@ -222,13 +223,48 @@ find_api_version(const ResourceKey *key, KindUse use, const char *origin)
 	return types == NIL ? NULL : key_api_version(linitial(types));
 }
 
+/*
+ * Return any apiVersion in which a kind is registered or stored, or NULL.  Policies are
+ * bypassed: a role that is limited to this kind cannot read its registration.
+ */
+static char *
+any_api_version(const char *kind, const char *origin)
+{
+	ResourceKey key = {.kind = kind};
+	List	   *types;
+	Oid			user;
+	int			security;
+
+	GetUserIdAndSecContext(&user, &security);
+	SetUserIdAndSecContext(BOOTSTRAP_SUPERUSERID, security | SECURITY_LOCAL_USERID_CHANGE);
+	types = find_types(&key, PART_ALL, REGISTERED_TYPES);
+	if (types == NIL)
+	{
+		api_begin_read();		/* this member may lag behind the registration */
+		types = add_types(find_types(&key, PART_ALL, REGISTERED_TYPES),
+						  find_types(&key, PART_ALL,
+									 objects_are_wanted(origin) ? OBJECT_TYPES : TYPES));
+	}
+	SetUserIdAndSecContext(user, security);
+	return types == NIL ? NULL : key_api_version(linitial(types));
+}
+
 void
 kind_key(const char *api_version, const char *kind, const char *namespace, const char *name,
 		 KindUse use, const char *origin, ResourceKey *key)
 {
+	const char *fallback = kind_needs_definition(kind) ? any_api_version(kind, origin) : "v1";
+
+	if (fallback == NULL)
+	{
+		/* a mistake like "pods"; the core group refuses it with a hint */
+		if (api_version != NULL)
+			key_from_arguments(api_version, kind, namespace, name, key);
+		api_version = "v1";
+	}
 	if (api_version == NULL)
 		api_version = builtin_api_version(kind);
-	key_from_arguments(api_version ? api_version : "v1", kind, namespace, name, key);
+	key_from_arguments(api_version ? api_version : fallback, kind, namespace, name, key);
 	if (api_version != NULL)
 		return;
 	api_version = find_api_version(key, use, origin);

@@ -24,6 +24,7 @@
  *-------------------------------------------------------------------------
  */
 #include "api/api.h"
+#include "api/definition.h"
 #include "api/kinds.h"
 
 #include "api/objects.h"
@@ -495,7 +496,7 @@ query_count(const PageRequest *request, Snapshot snapshot)
 
 /* Put the objects of the rows, as an array. */
 static void
-items_value(SPITupleTable *rows, uint64 n_items, JsonbValue *items)
+items_value(const ResourceKey *kind, SPITupleTable *rows, uint64 n_items, JsonbValue *items)
 {
 	array_init(items, n_items);
 	for (uint64 i = 0; i < n_items; i++)
@@ -506,7 +507,7 @@ items_value(SPITupleTable *rows, uint64 n_items, JsonbValue *items)
 
 		if (isnull)
 			elog(ERROR, "history has a version without its object");
-		JsonbToJsonbValue(DatumGetJsonbP(value), &item);
+		JsonbToJsonbValue(definition_add_defaults(kind, DatumGetJsonbP(value)), &item);
 		array_add(items, &item);
 	}
 }
@@ -540,7 +541,7 @@ make_page(const PageRequest *request, SPITupleTable *rows, uint64 n_items,
 	fields_set_string(&page, "kind", psprintf("%sList", request->query.kind));
 	fields_value(&metadata, &value);
 	fields_set(&page, "metadata", &value);
-	items_value(rows, n_items, &value);
+	items_value(&request->key, rows, n_items, &value);
 	fields_set(&page, "items", &value);
 	return fields_close(&page, 0);
 }

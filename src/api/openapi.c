@@ -12,22 +12,18 @@
  */
 #include "postgres.h"
 
-#include "catalog/pg_collation.h"
+#include "api/object_meta.h"
+#include "api/pattern.h"
+#include "api/string_format.h"
 #include "common/compat.h"
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
-#include "regex/regex.h"
 #include "resource/jsonb_object.h"
 #include "resource/list_map.h"
 #include "api/openapi.h"
 #include "resource/schema.h"
 #include "utils/builtins.h"
 #include "utils/numeric.h"
-
-#define PRESERVE	"x-kubernetes-preserve-unknown-fields"
-#define EMBEDDED	"x-kubernetes-embedded-resource"
-#define INT_OR_STRING "x-kubernetes-int-or-string"
-#define CEL_RULES	"x-kubernetes-validations"
 
 /* ------------------------------------------------------------------------
  * Problems
@@ -38,7 +34,7 @@ void
 problems_init(Problems *problems)
 {
 	initStringInfo(&problems->text);
-	problems->n = 0;
+	problems->n = problems->n_duplicates = 0;
 }
 
 void
@@ -119,6 +115,19 @@ stored_field(const JsonbValue *stored, const JsonbValue *key, JsonbValue *result
 										key->val.string.len, result);
 }
 
+/* Tell whether a value is a null that the schema does not allow. */
+static bool
+is_absent(JsonbContainer *schema, const JsonbValue *value)
+{
+	return value->type == jbvNull && schema != NULL && !member_true(schema, "nullable");
+}
+
+static bool
+find_default(JsonbContainer *schema, JsonbValue *value)
+{
+	return member_value(schema, "default", value) && value->type != jbvNull;
+}
+
 /* Add the defaults of fields that are not there. */
 static void
 add_defaults(JsonbContainer *schema, const PathStep *step, Problems *problems, Fields *fields)
@@ -136,7 +145,7 @@ add_defaults(JsonbContainer *schema, const PathStep *step, Problems *problems, F
 		JsonbValue	completed;
 
 		if (!value_is_object(&pair->value) || fields_find_key(fields, &pair->key) != NULL ||
-			!member_value(pair->value.val.binary.data, "default", &value))
+			!find_default(pair->value.val.binary.data, &value))
 			continue;
 		complete(pair->value.val.binary.data, &value, NULL, false, step, problems, &completed);
 		fields_set(fields, pnstrdup(pair->key.val.string.val, pair->key.val.string.len),
@@ -164,11 +173,11 @@ complete_map(JsonbContainer *schema, const JsonbValue *value, const JsonbValue *
 		bool		known;
 		JsonbContainer *child = schema_of_field(schema, &pair->key, &known);
 
-		if (!is_object || !is_of_every_object(&pair->key))
+		if ((!is_object || !is_of_every_object(&pair->key)) && (known || problems != NULL))
 		{
 			if (!known && old_value == NULL)
 				problems_add(problems, &inner, "is not known to the schema");
-			if (!known || (new.type == jbvNull && child != NULL && !member_true(child, "nullable")))
+			if (!known || (is_absent(child, &pair->value) && !find_default(child, &new)))
 				continue;
 			if (child != NULL)
 				complete(child, &pair->value, old_value, false, &inner, problems, &new);
@@ -200,19 +209,31 @@ complete_list(JsonbContainer *schema, const JsonbValue *value, const JsonbValue 
 	}
 }
 
-/* Complete a value; one of another type than the schema wants stays as it is. */
+/*
+ * Complete a value; one of another type than the schema wants stays as it is.  If problems
+ * is NULL, unknown fields are kept.
+ */
 static void
 complete(JsonbContainer *schema, const JsonbValue *value, const JsonbValue *stored,
 		 bool is_object, const PathStep *step, Problems *problems, JsonbValue *result)
 {
 	JsonbContainer *items = member_object(schema, "items");
+	JsonbValue	fallback;
 
 	check_stack_depth();
 	CHECK_FOR_INTERRUPTS();
+	if (is_absent(schema, value) && find_default(schema, &fallback))
+		value = &fallback;
 	*result = *value;
-	if (value_is_object(value) && member_is(schema, "type", "object"))
-		complete_map(schema, value, stored, is_object || member_true(schema, EMBEDDED), step,
-					 problems, result);
+	/* typed clients cannot read 3.0 as an integer */
+	if (value->type == jbvNumeric &&
+		(member_is(schema, "type", "integer") || member_true(schema, INT_OR_STRING)))
+		result->val.numeric = DatumGetNumeric(DirectFunctionCall1(numeric_trim_scale,
+												NumericGetDatum(value->val.numeric)));
+	else if (value_is_object(value) &&
+			 (member_is(schema, "type", "object") || member_true(schema, PRESERVE)))
+		complete_map(schema, value, stored, is_object || member_true(schema, EMBEDDED_RESOURCE),
+					 step, problems, result);
 	else if (value_is_array(value) && items != NULL)
 		complete_list(items, value, stored, step, problems, result);
 }
@@ -231,67 +252,61 @@ openapi_complete(JsonbContainer *schema, Jsonb *object, Jsonb *stored, Problems 
 	return value_close(&completed, VARSIZE(object) + 256);
 }
 
+/* Reduce a schema, or a map of properties, to the paths to defaults; false if there are none. */
+static bool
+reduce_to_defaults(JsonbContainer *schema, bool is_properties, JsonbValue *result)
+{
+	Fields		fields;
+	int			n_kept = 0;
+	bool		found = false;
+
+	check_stack_depth();
+	fields_open(&fields, schema, 0);
+	for (int i = 0; i < fields.n_pairs; i++)
+	{
+		JsonbPair	pair = fields.pairs[i];
+		bool		properties = !is_properties && string_is(&pair.key, "properties");
+
+		if (is_properties || properties || string_is(&pair.key, "items") ||
+			string_is(&pair.key, "additionalProperties"))
+		{
+			if (!value_is_object(&pair.value) ||
+				!reduce_to_defaults(pair.value.val.binary.data, properties, &pair.value))
+				continue;
+			found = true;
+		}
+		found |= string_is(&pair.key, "default");
+		fields.pairs[n_kept++] = pair;
+	}
+	fields.n_pairs = n_kept;
+	if (found)
+		fields_value(&fields, result);
+	else
+		fields_forget(&fields);
+	return found;
+}
+
+Jsonb *
+openapi_defaults(JsonbContainer *schema)
+{
+	JsonbValue	reduced;
+
+	return reduce_to_defaults(schema, false, &reduced) ? value_close(&reduced, 1024) : NULL;
+}
+
+Jsonb *
+openapi_add_defaults(Jsonb *defaults, Jsonb *object)
+{
+	return openapi_complete(&defaults->root, object, NULL, NULL);
+}
+
 /* ------------------------------------------------------------------------
  * Checking
  * ------------------------------------------------------------------------
  */
 
-static void check(JsonbContainer *schema, const JsonbValue *value, const PathStep *step,
-				  Problems *problems);
-
-/* Match a regular expression; *valid: it is one.  Those of Go may have (?i) behind ^, too. */
-static bool
-matches(const char *pattern, int length, const JsonbValue *string, bool *valid)
-{
-	MemoryContext caller = CurrentMemoryContext;
-	const bool	anchored = length > 5 && strncmp(pattern, "^(?i)", 5) == 0;
-	text	   *expression = anchored ?
-		cstring_to_text(psprintf("(?i)^%.*s", length - 5, pattern + 5)) :
-		cstring_to_text_with_len(pattern, length);
-	volatile bool result = true;
-
-	*valid = true;
-	PG_TRY();
-	{
-		result = RE_compile_and_execute(expression, string->val.string.val, string->val.string.len,
-										REG_ADVANCED | REG_NOSUB, C_COLLATION_OID, 0, NULL);
-	}
-	PG_CATCH();
-	{
-		ErrorData  *error = take_error(caller);
-
-		if (error->sqlerrcode != ERRCODE_INVALID_REGULAR_EXPRESSION)
-			ReThrowError(error);
-		*valid = false;
-	}
-	PG_END_TRY();
-	return result;
-}
-
-/* Formats of strings that are checked; the rest is for people. */
-static const struct
-{
-	const char *name;
-	const char *pattern;
-}			formats[] =
-{
-	{"date-time", "^\\d{4}-\\d\\d-\\d\\d[Tt ]\\d\\d:\\d\\d:\\d\\d(\\.\\d+)?([Zz]|[-+]\\d\\d:\\d\\d)$"},
-	{"date", "^\\d{4}-\\d\\d-\\d\\d$"},
-	{"uuid", "^[0-9A-Fa-f]{8}(-?[0-9A-Fa-f]{4}){3}-?[0-9A-Fa-f]{12}$"},
-	{"byte", "^([A-Za-z0-9+/]{4})*([A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$"},
-	{"password", NULL}
-};
-
-static int
-find_format(const JsonbValue *name)
-{
-	for (int i = 0; i < lengthof(formats); i++)
-	{
-		if (string_is(name, formats[i].name))
-			return i;
-	}
-	return -1;
-}
+static void check(JsonbContainer *schema, const JsonbValue *value, const JsonbValue *old,
+				  const PathStep *step, Problems *problems);
 
 /* Return how a number compares with another one; both are numerics. */
 static int
@@ -323,6 +338,13 @@ is_whole(const JsonbValue *number)
 	return compare(number, DatumGetNumeric(whole)) == 0;
 }
 
+static bool
+is_in_range(const JsonbValue *number, int64 min, int64 max)
+{
+	return compare(number, int64_to_numeric(min)) >= 0 &&
+		compare(number, int64_to_numeric(max)) <= 0;
+}
+
 /* Check a count: of characters, items or fields. */
 static void
 check_count(JsonbContainer *schema, const char *min, const char *max, int n, const char *what,
@@ -342,21 +364,20 @@ check_string(JsonbContainer *schema, const JsonbValue *value, const PathStep *st
 			 Problems *problems)
 {
 	JsonbValue	rule;
-	bool		valid;
-	int			format;
+	const StringFormat *format;
 
 	check_count(schema, "minLength", "maxLength",
 				pg_mbstrlen_with_len(value->val.string.val, value->val.string.len), "characters",
 				step, problems);
 	if (member_value(schema, "pattern", &rule) && rule.type == jbvString &&
-		!matches(rule.val.string.val, rule.val.string.len, value, &valid) && valid)
+		pattern_search(&rule, value) == PATTERN_MISMATCH)
 		problems_add(problems, step, "must match the pattern %.*s", rule.val.string.len,
 					 rule.val.string.val);
 	format = member_value(schema, "format", &rule) && rule.type == jbvString ?
-		find_format(&rule) : -1;
-	if (format >= 0 && formats[format].pattern != NULL &&
-		!matches(formats[format].pattern, strlen(formats[format].pattern), value, &valid))
-		problems_add(problems, step, "must be of the format %s", formats[format].name);
+		string_format_find(&rule) : NULL;
+	if (format != NULL && !string_format_accepts(format, value))
+		problems_add(problems, step, "must be of the format %.*s", rule.val.string.len,
+					 rule.val.string.val);
 }
 
 static void
@@ -385,66 +406,71 @@ check_number(JsonbContainer *schema, const JsonbValue *value, const PathStep *st
 		if (compare(&remainder, int64_to_numeric(0)) != 0)
 			problems_add(problems, step, "must be a multiple of %s", number_text(&limit));
 	}
-	if (member_value(schema, "format", &limit) &&
-		((string_is(&limit, "int32") && (compare(value, int64_to_numeric(PG_INT32_MIN)) < 0 ||
-										 compare(value, int64_to_numeric(PG_INT32_MAX)) > 0)) ||
-		 (string_is(&limit, "int64") && (compare(value, int64_to_numeric(PG_INT64_MIN)) < 0 ||
-										 compare(value, int64_to_numeric(PG_INT64_MAX)) > 0))))
-		problems_add(problems, step, "is out of the range of an %.*s", limit.val.string.len,
-					 limit.val.string.val);
+	if (member_is(schema, "format", "int32") && !is_in_range(value, PG_INT32_MIN, PG_INT32_MAX))
+		problems_add(problems, step, "is out of the range of an int32");
+	else if ((member_is(schema, "type", "integer") || member_true(schema, INT_OR_STRING)) &&
+			 !is_in_range(value, PG_INT64_MIN, PG_INT64_MAX))
+		problems_add(problems, step, "is out of the range of an int64");
 }
 
 /* Check that a set or map has no item twice. */
 static void
-check_identities(JsonbContainer *schema, const JsonbValue *value, const PathStep *step,
-				 Problems *problems)
+check_identities(const ListIndex *index, const PathStep *step, Problems *problems)
 {
-	const Schema place = {.openapi = schema};
-	ListKeys	keys;
-	ListIndex	index;
-
-	schema_list_keys(&place, &keys);
-	if (keys.kind == LIST_ATOMIC)
-		return;
-	list_index(&index, &keys, value);
-	for (int i = 0; i < index.n_items; i++)
+	for (int i = 0; i < index->n_items; i++)
 	{
 		PathStep	inner = {step, NULL, i};
-		int			first = index.identities[i].type == jbvNull ? i :
-			list_find(&index, &index.identities[i]);
+		int			first = index->identities[i].type == jbvNull ? i :
+			list_find(index, &index->identities[i]);
 
-		if (first != i)
-			problems_add(problems, &inner, "is the same item as number %d", first);
+		if (first == i)
+			continue;
+		problems_add(problems, &inner, "is the same item as number %d", first);
+		problems->n_duplicates++;
 	}
 }
 
+/* Only the items of a map list can be correlated with previous ones, by their keys. */
 static void
-check_list(JsonbContainer *schema, const JsonbValue *value, const PathStep *step,
-		   Problems *problems)
+check_list(JsonbContainer *schema, const JsonbValue *value, const JsonbValue *old,
+		   const PathStep *step, Problems *problems)
 {
 	JsonbContainer *items = member_object(schema, "items");
 	JsonbValue	list;
+	ListKeys	keys;
+	ListIndex	news = {0};
+	ListIndex	olds = {0};
 
 	array_open(value->val.binary.data, &list);
+	schema_list_keys(&(Schema) {.openapi = schema}, &keys);
+	if (keys.kind != LIST_ATOMIC)
+		list_index(&news, &keys, value);
+	if (keys.kind == LIST_MAP && old != NULL && value_is_array(old))
+		list_index(&olds, &keys, old);
 	check_count(schema, "minItems", "maxItems", list.val.array.nElems, "items", step, problems);
-	check_identities(schema, value, step, problems);
+	check_identities(&news, step, problems);
 	for (int i = 0; items != NULL && i < list.val.array.nElems; i++)
 	{
 		PathStep	inner = {step, NULL, i};
+		int			at = olds.n_items > 0 ? list_find(&olds, &news.identities[i]) : -1;
 
-		check(items, &list.val.array.elems[i], &inner, problems);
+		check(items, &list.val.array.elems[i], at >= 0 ? &olds.items[at] : NULL, &inner, problems);
 	}
 }
 
 static void
-check_map(JsonbContainer *schema, const JsonbValue *value, const PathStep *step,
-		  Problems *problems)
+check_map(JsonbContainer *schema, const JsonbValue *value, const JsonbValue *old,
+		  const PathStep *step, Problems *problems)
 {
 	JsonbValue	required;
 	JsonbValue	ignored;
 	Fields		fields;
 
 	fields_open_value(&fields, value);
+	if (step != NULL && member_true(schema, EMBEDDED_RESOURCE))
+		object_meta_check(value->val.binary.data,
+						  old && value_is_object(old) ? old->val.binary.data : NULL, step,
+						  problems);
 	check_count(schema, "minProperties", "maxProperties", fields.n_pairs, "fields", step, problems);
 	if (member_value(schema, "required", &required) && value_is_array(&required))
 	{
@@ -467,7 +493,8 @@ check_map(JsonbContainer *schema, const JsonbValue *value, const PathStep *step,
 		JsonbContainer *child = schema_of_field(schema, &fields.pairs[i].key, &known);
 
 		if (child != NULL)
-			check(child, &fields.pairs[i].value, &inner, problems);
+			check(child, &fields.pairs[i].value, stored_field(old, inner.key, &(JsonbValue) {0}),
+				  &inner, problems);
 	}
 	fields_forget(&fields);
 }
@@ -486,7 +513,7 @@ count_matches(const JsonbValue *schemas, const JsonbValue *value, const PathStep
 
 		problems_init(&silent);
 		if (value_is_object(&list.val.array.elems[i]))
-			check(list.val.array.elems[i].val.binary.data, value, step, &silent);
+			check(list.val.array.elems[i].val.binary.data, value, NULL, step, &silent);
 		n += silent.n == 0;
 	}
 	return n;
@@ -504,7 +531,7 @@ check_alternatives(JsonbContainer *schema, const JsonbValue *value, const PathSt
 		for (int i = 0; i < schemas.val.array.nElems; i++)
 		{
 			if (value_is_object(&schemas.val.array.elems[i]))
-				check(schemas.val.array.elems[i].val.binary.data, value, step, problems);
+				check(schemas.val.array.elems[i].val.binary.data, value, NULL, step, problems);
 		}
 	}
 	if (member_value(schema, "anyOf", &schemas) && value_is_array(&schemas) &&
@@ -518,7 +545,7 @@ check_alternatives(JsonbContainer *schema, const JsonbValue *value, const PathSt
 		Problems	silent;
 
 		problems_init(&silent);
-		check(member_object(schema, "not"), value, step, &silent);
+		check(member_object(schema, "not"), value, NULL, step, &silent);
 		if (silent.n == 0)
 			problems_add(problems, step, "must not match the schema in not");
 	}
@@ -530,21 +557,15 @@ check_enum(JsonbContainer *schema, const JsonbValue *value, const PathStep *step
 {
 	JsonbValue	allowed;
 
-	if (!member_value(schema, "enum", &allowed) || !value_is_array(&allowed))
+	if (!member_value(schema, "enum", &allowed) || !value_is_array(&allowed) ||
+		JsonContainerSize(allowed.val.binary.data) == 0 || array_contains(&allowed, value))
 		return;
-	array_open(allowed.val.binary.data, &allowed);
-	for (int i = 0; i < allowed.val.array.nElems; i++)
-	{
-		if (value_equals(value, &allowed.val.array.elems[i]))
-			return;
-	}
 	problems_add(problems, step, "must be one of %s",
 				 JsonbToCString(NULL, &JsonbValueToJsonb(&allowed)->root, 64));
 }
 
-/* Tell whether a value has a type of JSON schema; true if that is none. */
-static bool
-has_type(const JsonbValue *value, const JsonbValue *type)
+bool
+openapi_has_type(const JsonbValue *value, const JsonbValue *type)
 {
 	if (string_is(type, "object"))
 		return value_is_object(value);
@@ -561,16 +582,24 @@ has_type(const JsonbValue *value, const JsonbValue *type)
 	return true;
 }
 
+/* old is the value that was in this place before, or NULL. */
 static void
-check(JsonbContainer *schema, const JsonbValue *value, const PathStep *step, Problems *problems)
+check(JsonbContainer *schema, const JsonbValue *value, const JsonbValue *old, const PathStep *step,
+	  Problems *problems)
 {
 	JsonbValue	type;
 
 	check_stack_depth();
 	CHECK_FOR_INTERRUPTS();
-	if (value->type == jbvNull && member_true(schema, "nullable"))
+	if (old != NULL && value_equals(old, value))
 		return;
-	if (member_value(schema, "type", &type) && type.type == jbvString && !has_type(value, &type))
+	if (value->type == jbvNull && member_true(schema, "nullable"))
+	{
+		check_enum(schema, value, step, problems);
+		return;
+	}
+	if (member_value(schema, "type", &type) && type.type == jbvString &&
+		!openapi_has_type(value, &type))
 	{
 		problems_add(problems, step, "must be of type %.*s", type.val.string.len,
 					 type.val.string.val);
@@ -589,18 +618,53 @@ check(JsonbContainer *schema, const JsonbValue *value, const PathStep *step, Pro
 	else if (value->type == jbvNumeric)
 		check_number(schema, value, step, problems);
 	else if (value_is_array(value))
-		check_list(schema, value, step, problems);
+		check_list(schema, value, old, step, problems);
 	else if (value_is_object(value))
-		check_map(schema, value, step, problems);
+		check_map(schema, value, old, step, problems);
 }
 
 void
-openapi_check(JsonbContainer *schema, Jsonb *object, Problems *problems)
+openapi_check(JsonbContainer *schema, Jsonb *object, Jsonb *previous, bool status_only,
+			  Problems *problems)
 {
-	JsonbValue	root;
+	JsonbContainer *of_status = member_object(member_object(schema, "properties"), "status");
+	JsonbValue	value;
+	JsonbValue	old = {.type = jbvNull};
+	JsonbValue	status;
+	Problems	before;
 
-	JsonbToJsonbValue(object, &root);
-	check(schema, &root, NULL, problems);
+	value_string(&status, "status");
+	JsonbToJsonbValue(object, &value);
+	if (previous != NULL)
+		JsonbToJsonbValue(previous, &old);
+	if (!status_only)
+		check(schema, &value, &old, NULL, problems);
+	else if (of_status != NULL && member_value(&object->root, "status", &value))
+		check(of_status, &value, stored_field(&old, &status, &(JsonbValue) {0}),
+			  &(PathStep) {NULL, &status, 0}, problems);
+
+	/* Kubernetes tolerates duplicate items in an object that had some already. */
+	if (previous == NULL || problems->n == 0 || problems->n > problems->n_duplicates)
+		return;
+	problems_init(&before);
+	check(schema, &old, NULL, NULL, &before);
+	if (before.n_duplicates > 0)
+		problems_init(problems);
+}
+
+void
+openapi_check_default(JsonbContainer *schema, const PathStep *step, Problems *problems)
+{
+	JsonbValue	name;
+	JsonbValue	value;
+	JsonbValue	completed;
+	PathStep	inner = {step, &name, 0};
+
+	if (!find_default(schema, &value))
+		return;
+	value_string(&name, "default");
+	complete(schema, &value, NULL, false, &inner, problems, &completed);
+	check(schema, &value, NULL, &inner, problems);
 }
 
 /* ------------------------------------------------------------------------
@@ -614,7 +678,6 @@ list_ignored_here(JsonbContainer *schema, const PathStep *step, Problems *proble
 {
 	const JsonbValue nothing = {.type = jbvString, .val.string = {.len = 0, .val = ""}};
 	JsonbValue	value;
-	bool		valid = true;
 
 	if (member_value(schema, CEL_RULES, &value) && value_is_array(&value))
 	{
@@ -630,13 +693,12 @@ list_ignored_here(JsonbContainer *schema, const PathStep *step, Problems *proble
 							 rule.val.string.val);
 		}
 	}
-	if (member_value(schema, "pattern", &value) && value.type == jbvString)
-		(void) matches(value.val.string.val, value.val.string.len, &nothing, &valid);
-	if (!valid)
+	if (member_value(schema, "pattern", &value) && value.type == jbvString &&
+		pattern_search(&value, &nothing) >= PATTERN_INVALID)
 		problems_add(problems, step, "has the pattern %.*s", value.val.string.len,
 					 value.val.string.val);
 	if (member_value(schema, "format", &value) && value.type == jbvString &&
-		member_is(schema, "type", "string") && find_format(&value) < 0)
+		member_is(schema, "type", "string") && string_format_find(&value) == NULL)
 		problems_add(problems, step, "has the format %.*s", value.val.string.len,
 					 value.val.string.val);
 }

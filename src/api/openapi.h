@@ -26,6 +26,7 @@ typedef struct Problems
 {
 	StringInfoData text;
 	int			n;
+	int			n_duplicates;	/* how many of them are duplicate list items */
 } Problems;
 
 extern void problems_init(Problems *problems);
@@ -45,8 +46,22 @@ extern char *problems_text(Problems *problems);
 extern Jsonb *openapi_complete(JsonbContainer *schema, Jsonb *object, Jsonb *stored,
 							   Problems *problems);
 
-/* Check types and values. */
-extern void openapi_check(JsonbContainer *schema, Jsonb *object, Problems *problems);
+/* Reduce a schema to its defaults, for openapi_add_defaults(); NULL if it has none. */
+extern Jsonb *openapi_defaults(JsonbContainer *schema);
+extern Jsonb *openapi_add_defaults(Jsonb *defaults, Jsonb *object);
+
+/*
+ * Check types and values, of the whole object or only of its status.  Validation ratchets:
+ * a value that the previous object (NULL: there is none) has in the same place is accepted.
+ */
+extern void openapi_check(JsonbContainer *schema, Jsonb *object, Jsonb *previous,
+						  bool status_only, Problems *problems);
+
+/* Check that the default of a schema, if it has one, is valid by that schema. */
+extern void openapi_check_default(JsonbContainer *schema, const PathStep *step, Problems *problems);
+
+/* Tell whether a value has a JSON Schema type; true if the type is unknown. */
+extern bool openapi_has_type(const JsonbValue *value, const JsonbValue *type);
 
 /* List what the schema demands and openapi_check() does not look at: CEL rules above all. */
 extern void openapi_list_ignored(JsonbContainer *schema, Problems *problems);

@@ -13,6 +13,7 @@
  *-------------------------------------------------------------------------
  */
 #include "api/api.h"
+#include "api/definition.h"
 #include "api/kinds.h"
 #include "api/lookup.h"
 #include "api/objects.h"
@@ -207,7 +208,7 @@ store_get(PG_FUNCTION_ARGS)
 		kind_tell_others(&key, origin);
 	if (isnull)
 		PG_RETURN_NULL();
-	PG_RETURN_DATUM(object);
+	PG_RETURN_JSONB_P(definition_add_defaults(&key, DatumGetJsonbP(object)));
 }
 
 /* Return the rows of a list. */
@@ -256,6 +257,7 @@ store_list(PG_FUNCTION_ARGS)
 	InitMaterializedSRF(fcinfo, MAT_SRF_USE_EXPECTED_DESC);
 	api_begin_read();
 	return_list(fcinfo, &key, selector, origin);
+	definition_add_defaults_to_rows(&key, (ReturnSetInfo *) fcinfo->resultinfo);
 	if (PG_ARGISNULL(2) &&
 		tuplestore_tuple_count(((ReturnSetInfo *) fcinfo->resultinfo)->setResult) == 0)
 	{

@@ -14,12 +14,15 @@
  */
 #include "api/admission.h"
 #include "api/api.h"
+#include "api/definition.h"
 #include "api/kinds.h"
 #include "api/objects.h"
+#include "api/structural_schema.h"
 #include "api/write.h"
 
 #include "common/compat.h"
 #include "api/openapi.h"
+#include "miscadmin.h"
 #include "resource/resource.h"
 #include "resource/schema.h"
 #include "storage/row_policy.h"
@@ -79,6 +82,8 @@ schema_command(const ResourceKey *kind, Jsonb *openapi, const char *definition, 
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("the schema of %s of %s is built in", kind->kind, key_api_version(kind))));
+	if (kind_needs_definition(kind->kind))
+		api_require_version(2, "a kind that is not CamelCase");
 	patch_check(openapi, PATCH_STRATEGIC);	/* depth, and that it is an object */
 	reduced = schema_reduce(openapi, &error);
 	if (reduced == NULL)
@@ -146,10 +151,10 @@ object_at(JsonbContainer *object, const char *name, const char *path)
 	return member;
 }
 
-/* Register what one version says of the kind, and add what is not checked of it. */
-static void
-register_version(const char *definition, const char *group, const char *kind,
-				 const JsonbValue *element, int number, Problems *ignored)
+/* Make the command that registers one version; report its errors, and what is not evaluated. */
+static Command
+version_command(const char *definition, const char *group, const char *kind,
+				const JsonbValue *element, int number, Problems *ignored)
 {
 	char	   *path = psprintf("spec.versions[%d]", number);
 	JsonbContainer *version;
@@ -157,7 +162,8 @@ register_version(const char *definition, const char *group, const char *kind,
 	Fields		fields;
 	ResourceKey key;
 	Command		command;
-	Answer		answer;
+	JsonbValue	root;
+	Problems	problems;
 
 	if (!value_is_object(element))
 		refuse("Field %s must be an object.", path);
@@ -173,7 +179,41 @@ register_version(const char *definition, const char *group, const char *kind,
 	command = schema_command(&key, fields_close(&fields, 1024), definition,
 							 member_true(version, "storage"));
 	policy_check_write(&command);
-	api_submit(&command, &answer);
+
+	problems_init(&problems);
+	value_string(&root, "openAPIV3Schema");
+	structural_schema_check(openapi, &(PathStep) {NULL, &root, 0}, &problems);
+	if (problems.n > 0)
+		refuse("The schema of version %s is not valid:\n%s", key.version, problems_text(&problems));
+	return command;
+}
+
+/* Check what a definition says outside its schemas; commands has one for each version. */
+static void
+check_definition(const ResourceKey *key, JsonbContainer *spec, const Command *commands, int n)
+{
+	char	   *group = string_at(spec, "group", "spec.group");
+	char	   *plural = string_at(member_object(spec, "names"), "plural", "spec.names.plural");
+	int			n_storage = 0;
+
+	if (strchr(group, '.') == NULL)
+		refuse("Field spec.group must be a domain name with at least one dot.");
+	if (strcmp(key->name, psprintf("%s.%s", plural, group)) != 0)
+		refuse("Field metadata.name must be \"%s.%s\".", plural, group);
+	if (!member_is(spec, "scope", "Namespaced") && !member_is(spec, "scope", "Cluster"))
+		refuse("Field spec.scope must be Namespaced or Cluster.");
+	for (int i = 0; i < n; i++)
+	{
+		CHECK_FOR_INTERRUPTS();
+		n_storage += member_true(member_object(&commands[i].body->root, "spec"), "storage");
+		for (int j = 0; j < i; j++)
+		{
+			if (key_equals(&commands[i].key, &commands[j].key))
+				refuse("Field spec.versions[%d].name must be unique.", i);
+		}
+	}
+	if (n_storage != 1)
+		refuse("Field spec.versions must have exactly one storage version.");
 }
 
 Datum
@@ -185,6 +225,8 @@ store_register(PG_FUNCTION_ARGS)
 	char	   *kind;
 	JsonbValue	versions;
 	Problems	ignored;
+	Command    *commands;
+	Answer		answer;
 
 	api_check_write("store.register()");
 	command.body = api_body_argument(fcinfo, 0, "definition");
@@ -193,6 +235,9 @@ store_register(PG_FUNCTION_ARGS)
 		strcmp(key_api_version(&command.key), DEFINITION_GROUP "/v1") != 0)
 		refuse("It is a %s of %s, and not a " DEFINITION_KIND " of " DEFINITION_GROUP "/v1.",
 			   command.key.kind, key_api_version(&command.key));
+	/* like Kubernetes, ignore the namespace that some manifests give a definition */
+	command.body = object_with(command.body, "namespace", NULL);
+	command.key.namespace = NULL;
 	spec = object_at(&command.body->root, "spec", "spec");
 	group = string_at(spec, "group", "spec.group");
 	kind = string_at(object_at(spec, "names", "spec.names"), "kind", "spec.names.kind");
@@ -204,8 +249,13 @@ store_register(PG_FUNCTION_ARGS)
 	objects_check_write(&command.key);
 	problems_init(&ignored);
 	array_open(versions.val.binary.data, &versions);
+	commands = palloc(sizeof(Command) * versions.val.array.nElems);
 	for (int i = 0; i < versions.val.array.nElems; i++)
-		register_version(command.key.name, group, kind, &versions.val.array.elems[i], i, &ignored);
+		commands[i] = version_command(command.key.name, group, kind, &versions.val.array.elems[i],
+									  i, &ignored);
+	check_definition(&command.key, spec, commands, versions.val.array.nElems);
+	for (int i = 0; i < versions.val.array.nElems; i++)
+		api_submit(&commands[i], &answer);
 	if (ignored.n > 0)
 		ereport(NOTICE,
 				(errmsg("parts of the schema of %s are not evaluated", kind),

@@ -270,7 +270,7 @@ append_operation(const JsonbValue *element, const char *place, Parts *parts)
 		{"delete", COMMAND_DELETE}
 	};
 	JsonbContainer *object = object_at(element, place);
-	Command		part = {.version = parts->version};
+	Command		part = {.version = parts->version, .max_size_kb = store_max_object_size};
 	JsonbValue	value;
 	JsonbValue	ttl;
 	char	   *inner = NULL;

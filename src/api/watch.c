@@ -24,6 +24,7 @@
  *-------------------------------------------------------------------------
  */
 #include "api/api.h"
+#include "api/definition.h"
 #include "api/kinds.h"
 #include "api/objects.h"
 
@@ -305,7 +306,7 @@ return_row(WatchReceiver *receiver, TupleTableSlot *slot, const WatchEvent *even
 	memcpy(values, slot->tts_values, sizeof(values));
 	memcpy(isnull, slot->tts_isnull, sizeof(isnull));
 	values[WATCH_TYPE] = CStringGetTextDatum(event->type);
-	values[WATCH_OBJECT] = JsonbPGetDatum(event->object);
+	values[WATCH_OBJECT] = JsonbPGetDatum(definition_add_defaults(&event->key, event->object));
 	isnull[WATCH_OBJECT] = false;
 	tuplestore_putvalues(receiver->result->setResult, receiver->result->setDesc, values, isnull);
 	receiver->n_rows++;

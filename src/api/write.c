@@ -14,6 +14,7 @@
  */
 #include "api/admission.h"
 #include "api/api.h"
+#include "api/definition.h"
 #include "api/kinds.h"
 #include "api/objects.h"
 #include "api/row_builder.h"
@@ -41,6 +42,9 @@ STORE_FUNCTION(store_apply);
 STORE_FUNCTION(store_delete);
 STORE_FUNCTION(store_compact);
 
+/* An upper bound for the bytes that stamping adds to an object. */
+#define MAX_STAMPS_SIZE	512
+
 Jsonb *
 api_limit_size(Jsonb *body, const char *name)
 {
@@ -48,7 +52,10 @@ api_limit_size(Jsonb *body, const char *name)
 
 	if (VARSIZE(body) > limit && JB_ROOT_IS_OBJECT(body) && apply_has_owners(body))
 		body = apply_forget_owners(body);
-	if (VARSIZE(body) > limit)
+	/* stamps do not count, so that what was accepted once can be read and written back */
+	if (VARSIZE(body) > limit &&
+		(VARSIZE(body) > Min(limit + MAX_STAMPS_SIZE, STORE_MAX_OBJECT_KB * 1024) ||
+		 !JB_ROOT_IS_OBJECT(body) || VARSIZE(object_content(body)) > limit))
 		ereport(ERROR,
 				(errcode(ERRCODE_PROGRAM_LIMIT_EXCEEDED),
 				 errmsg("%s is too large", name),
@@ -252,7 +259,8 @@ api_submit(Command *command, Answer *answer)
 static void
 submit(Command *command, bool whole, Answer *answer)
 {
-	if (command->op != COMMAND_DELETE && admission_is_wanted(&command->key))
+	if (command->op != COMMAND_DELETE && command->admitted == ADMITTED_NO &&
+		admission_is_wanted(&command->key))
 		admission_submit(command, whole, answer);
 	else
 		api_submit(command, answer);
@@ -301,6 +309,8 @@ api_perform_as(FunctionCallInfo fcinfo, Command *command, PerformFlags flags)
 	policy_check_write(command);
 	objects_check_write(&command->key);
 	admission_check_role(&command->key);
+	if (command->admitted != ADMITTED_RESTORED)
+		command->max_size_kb = store_max_object_size;
 	may_read = policy_may_read(&command->key);
 	if (may_read)
 		submit(command, (flags & PERFORM_WHOLE) != 0, &answer);
@@ -312,6 +322,8 @@ api_perform_as(FunctionCallInfo fcinfo, Command *command, PerformFlags flags)
 			return api_perform_as(fcinfo, command, flags);
 		kind_tell_others(&command->key, "sql");
 	}
+	if (command->op != COMMAND_DELETE && (flags & PERFORM_WHOLE) == 0)
+		definition_notice_unregistered(&command->key, command->body);
 
 	row_put_text(&row, outcome_op_name((OutcomeOp) answer.op));
 	row_put_bigint(&row, answer.index);

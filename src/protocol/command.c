@@ -67,7 +67,10 @@ typedef struct CommandHeader
 	/* strings behind those of the key; empty if there is none */
 	uint16		manager_length; /* without the NUL */
 	uint16		subresource_length;
-	uint32		unused;			/* 0 */
+
+	/* 0 in version 1 */
+	uint16		admitted;
+	uint16		max_size_kb;
 } CommandHeader;
 
 StaticAssertDecl(sizeof(CommandHeader) == 88, "CommandHeader must not be padded");
@@ -105,6 +108,7 @@ static const char *const reason_names[] =
 	[REASON_GARBAGE_COLLECTOR] = "garbage_collector",
 	[REASON_ADMISSION] = "admission",
 	[REASON_SCHEDULER] = "scheduler",
+	[REASON_IMPORT] = "import",
 };
 
 static bool
@@ -129,8 +133,7 @@ check_manager(const CommandHeader *header)
 	if (applies ? header->manager_length == 0 : (header->flags & COMMAND_FORCE) != 0)
 		return "unexpected force, or no manager, in command";
 	if ((header->manager_length != 0 && !has_body(header->op)) ||
-		(header->subresource_length != 0 && !has_body(header->op)) ||
-		header->unused != 0)
+		(header->subresource_length != 0 && !has_body(header->op)))
 		return "unexpected manager in command";
 	return NULL;
 }
@@ -150,8 +153,11 @@ check_shape(const CommandHeader *header)
 		header->patch_type < PATCH_MERGE || header->patch_type > PATCH_APPLY :
 		header->patch_type != PATCH_NONE)
 		return "unknown patch type in command";
-	if (header->reason >= lengthof(reason_names))
+	if (header->reason > (header->version >= 2 ? REASON_IMPORT : REASON_SCHEDULER))
 		return "unknown reason in command";
+	if (header->version >= 2 && has_body(op) ? header->admitted > ADMITTED_RESTORED :
+		header->admitted != ADMITTED_NO || header->max_size_kb != 0)
+		return "unexpected admission in command";
 	if ((header->body_length != 0) != (has_body(op) || op == COMMAND_TXN || op == COMMAND_KEYS))
 		return "command without a body, or with a body too much";
 
@@ -256,6 +262,11 @@ make_header(const Command *command, CommandHeader *header)
 		header->argument = command->revision;
 	if (command->op == COMMAND_KEYS)
 		header->argument = command->key_method;
+	if (command->version >= 2 && has_body(command->op))
+	{
+		header->admitted = command->admitted;
+		header->max_size_kb = command->max_size_kb;
+	}
 	if (command->force)
 		header->flags |= COMMAND_FORCE;
 	header->manager_length = text_length(command->manager);
@@ -486,6 +497,8 @@ take_parts(const char *data, const char *position, const char *end,
 		if (header.length < 2 || (uint8) position[1] == COMMAND_TXN)
 			return "unexpected operation in transaction";
 		problem = decode(position, header.length, &part);
+		if (problem == NULL && part.admitted == ADMITTED_RESTORED)
+			problem = "unexpected operation in transaction";
 		if (problem == NULL)
 			problem = check_part(txn, &part, i);
 		if (problem)
@@ -544,6 +557,8 @@ read_header(const CommandHeader *header, Command *command)
 	command->request.sequence = header->sequence;
 	command->request.slot = header->slot;
 	command->time = header->time;
+	command->admitted = header->admitted;
+	command->max_size_kb = header->max_size_kb;
 	command->has_expected = (header->flags & COMMAND_HAS_EXPECTED) != 0;
 	command->expected = header->expected;
 	command->has_uid = (header->flags & COMMAND_HAS_UID) != 0;
@@ -698,7 +713,8 @@ reason_name(Reason reason)
 bool
 reason_parse(const char *name, Reason *reason)
 {
-	for (int i = 0; i < lengthof(reason_names); i++)
+	/* only store.import() uses REASON_IMPORT */
+	for (int i = 0; i < REASON_IMPORT; i++)
 	{
 		if (strcmp(name, reason_names[i]) == 0)
 		{

@@ -82,8 +82,26 @@ typedef enum Reason
 	REASON_CONTROLLER = 1,
 	REASON_GARBAGE_COLLECTOR = 2,
 	REASON_ADMISSION = 3,
-	REASON_SCHEDULER = 4
+	REASON_SCHEDULER = 4,
+	REASON_IMPORT = 5			/* since version 2 */
 } Reason;
+
+/*
+ * Whether admission (api/admission.h) has computed the final object.  If so, its status and
+ * managedFields are stored as they are.  These values are in the log.
+ */
+typedef enum Admitted
+{
+	ADMITTED_NO = 0,
+	ADMITTED_SAME_GENERATION = 1,
+	ADMITTED_NEXT_GENERATION = 2,
+
+	/*
+	 * A put from a backup.  A new object keeps its generation and creationTimestamp, and the
+	 * command's uid is the one to give it rather than a precondition.
+	 */
+	ADMITTED_RESTORED = 3
+} Admitted;
 
 /* What a deletion does to the objects that depend on this one; in the log, so for ever. */
 typedef enum Propagation
@@ -153,6 +171,9 @@ typedef struct Command
 	pg_uuid_t	uid;			/* uid the caller saw */
 	bool		has_ttl;
 	int64		ttl;			/* microseconds after time; > 0 */
+	Admitted	admitted;		/* not encoded in version 1 */
+	uint16		max_size_kb;	/* the object may not grow beyond it; 0: no limit;
+								 * not encoded in version 1 */
 	Existence	existence;		/* COMPARE */
 	const char *manager;		/* who owns the fields that are written; NULL
 								 * if none is given */

@@ -495,3 +495,20 @@ value_equals(const JsonbValue *a, const JsonbValue *b)
 			return false;		/* keep compiler quiet */
 	}
 }
+
+bool
+array_contains(const JsonbValue *array, const JsonbValue *element)
+{
+	JsonbIterator *it;
+	JsonbValue	candidate;
+
+	if (array == NULL || !value_is_array(array))
+		return false;
+	it = JsonbIteratorInit(array->val.binary.data);
+	while (array_next(&it, &candidate))
+	{
+		if (value_equals(&candidate, element))
+			return true;
+	}
+	return false;
+}

@@ -102,6 +102,9 @@ extern void array_add(JsonbValue *array, const JsonbValue *element);
 /* Go to the next element of an array, of which JsonbIteratorInit() began the walk. */
 extern bool array_next(JsonbIterator **it, JsonbValue *element);
 
+/* Tell whether a value, which may be NULL, is a binary array with this element. */
+extern bool array_contains(const JsonbValue *array, const JsonbValue *element);
+
 /* Open an array: a value whose elements can be reached and changed (jbvArray). */
 extern void array_open(JsonbContainer *array, JsonbValue *result);
 

@@ -9,6 +9,7 @@
  */
 #include "postgres.h"
 
+#include "lib/qunique.h"
 #include "resource/owners.h"
 #include "resource/resource.h"
 
@@ -25,8 +26,7 @@ is_own_finalizer(const JsonbValue *value)
 		string_is(value, finalizers[PROPAGATION_ORPHAN]);
 }
 
-/* Tell whether this is a uid, as uuid_text() writes it. */
-static bool
+bool
 is_uid(const JsonbValue *value)
 {
 	if (value->type != jbvString || value->val.string.len != UUID_TEXT_SIZE - 1)
@@ -133,4 +133,65 @@ owners_set_propagation(Fields *metadata, Propagation propagation)
 		fields_remove(metadata, "finalizers");
 	else
 		fields_set(metadata, "finalizers", &kept);
+}
+
+static int
+compare_strings(const void *a, const void *b)
+{
+	return key_compare(a, b);
+}
+
+/*
+ * Let finalizers of an object that is being deleted go, and none come.  If some
+ * go, take out of the wanted ones those that are not held: what lets go is not
+ * held up by what comes too late.  If none go and some are new, false, and the
+ * first of these in *added.  Lists may have a hundred thousand items, so they are
+ * sorted and searched, and what that takes is given back.
+ */
+bool
+let_finalizers_go(JsonbValue *wanted, const JsonbValue *held, JsonbValue *added)
+{
+	JsonbValue	news;
+	JsonbValue	olds;
+	JsonbValue *left;			/* of the new ones, those that are held */
+	int			n_left = 0;
+	int			n_held;
+	int			n_kept = 0;
+	bool	   *kept;
+	bool		some_added;
+
+	if (!value_is_array(wanted) || !value_is_array(held))
+		return true;
+	array_open(wanted->val.binary.data, &news);
+	array_open(held->val.binary.data, &olds);
+	qsort(olds.val.array.elems, olds.val.array.nElems, sizeof(JsonbValue), compare_strings);
+	n_held = qunique(olds.val.array.elems, olds.val.array.nElems, sizeof(JsonbValue),
+					 compare_strings);
+	kept = palloc0(sizeof(bool) * Max(n_held, 1));
+
+	left = news.val.array.elems;
+	for (int i = 0; i < news.val.array.nElems; i++)
+	{
+		const JsonbValue item = news.val.array.elems[i];
+		const JsonbValue *found = bsearch(&item, olds.val.array.elems, n_held,
+										  sizeof(JsonbValue), compare_strings);
+
+		if (found == NULL)
+		{
+			if (n_left == i)
+				*added = item;
+			continue;
+		}
+		left[n_left++] = item;
+		n_kept += !kept[found - olds.val.array.elems];
+		kept[found - olds.val.array.elems] = true;
+	}
+	some_added = (n_left < news.val.array.nElems);
+	news.val.array.nElems = n_left;
+	if (some_added && n_kept < n_held)
+		JsonbToJsonbValue(value_close(&news, 0), wanted);
+	pfree(kept);
+	pfree(olds.val.array.elems);
+	pfree(news.val.array.elems);
+	return !some_added || n_kept < n_held;
 }

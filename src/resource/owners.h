@@ -26,7 +26,13 @@
  */
 extern Jsonb *object_owners(Jsonb *object);
 
+/* Tell whether this is a uid, as uuid_text() writes it. */
+extern bool is_uid(const JsonbValue *value);
+
 /* Set the finalizer that a way of deletion has, and remove that of the other one. */
 extern void owners_set_propagation(Fields *metadata, Propagation propagation);
+
+/* Restrict the finalizers of a terminating object to those held; false if it only adds some. */
+extern bool let_finalizers_go(JsonbValue *wanted, const JsonbValue *held, JsonbValue *added);
 
 #endif							/* STORE_OWNERS_H */

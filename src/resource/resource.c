@@ -95,7 +95,7 @@ is_dns_label(const char *s, int length)
 }
 
 /* Match [a-z0-9]([-a-z0-9]*[a-z0-9])?, once or more, joined by dots */
-static bool
+bool
 is_dns_subdomain(const char *s, int length)
 {
 	bool		at_start = true;	/* a letter or digit has to come */
@@ -159,11 +159,24 @@ is_kind(const char *s)
 	return true;
 }
 
+bool
+kind_needs_definition(const char *kind)
+{
+	char		lower[MAX_LABEL_LENGTH];
+	int			length = strlen(kind);
+
+	if (is_kind(kind) || length > MAX_LABEL_LENGTH)
+		return false;
+	for (int i = 0; i < length; i++)
+		lower[i] = is_upper(kind[i]) ? kind[i] - 'A' + 'a' : kind[i];
+	return is_dns_label(lower, length);
+}
+
 /* Check a kind.  Every kind that a caller gives passes here, to be written or to be read. */
 static bool
-check_kind(const char *what, const char *s, ObjectError *error)
+check_kind(const char *what, const char *s, const char *group, ObjectError *error)
 {
-	if (is_kind(s))
+	if (is_kind(s) || (strchr(group, '.') != NULL && kind_needs_definition(s)))
 		return true;
 
 	refuse(error,
@@ -214,7 +227,7 @@ make_key(const char *const *names, const char *const *strings, ResourceKey *key,
 	key->namespace = strings[NAMESPACE];
 	key->name = strings[NAME];
 	return check_api_version(names[API_VERSION], strings[API_VERSION], key, error) &&
-		check_kind(names[KIND], strings[KIND], error) &&
+		check_kind(names[KIND], strings[KIND], key->api_group, error) &&
 		(strings[NAMESPACE] == NULL ||
 		 check_name(names[NAMESPACE], strings[NAMESPACE], error)) &&
 		check_name(names[NAME], strings[NAME], error);
@@ -554,6 +567,25 @@ object_without(Jsonb *object, const char *const *fields, int n_fields)
 	return object_close(&open, VARSIZE(object));
 }
 
+static const char *const server_managed[] = {SERVER_MANAGED_FIELDS};
+
+bool
+is_server_managed(const JsonbValue *key)
+{
+	for (int i = 0; i < lengthof(server_managed); i++)
+	{
+		if (string_is(key, server_managed[i]))
+			return true;
+	}
+	return false;
+}
+
+Jsonb *
+object_content(Jsonb *object)
+{
+	return object_without(object, server_managed, lengthof(server_managed));
+}
+
 /*
  * Copy the labels.  jsonb keeps keys in one order, and a container has the same
  * bytes anywhere.
@@ -610,6 +642,18 @@ object_preconditions(Jsonb *object, Preconditions *preconditions)
 	if (find_optional(metadata, "uid", &value) != NULL && value.type == jbvString &&
 		value.val.string.len > 0)
 		preconditions->uid = value;
+}
+
+int64
+object_generation(Jsonb *object)
+{
+	JsonbValue	value;
+	float8		generation = 0;
+
+	if (object_metadata(object, "generation", &value) != NULL && value.type == jbvNumeric)
+		generation = DatumGetFloat8(DirectFunctionCall1(numeric_float8_no_overflow,
+														NumericGetDatum(value.val.numeric)));
+	return generation >= 1 && generation <= PG_UINT32_MAX ? (int64) generation : 1;
 }
 
 bool

@@ -115,6 +115,27 @@ typedef struct Preconditions
 /* Read those of an object or of a patch that is like one; none of anything else. */
 extern void object_preconditions(Jsonb *object, Preconditions *preconditions);
 
+/* The fields of metadata that the store maintains. */
+#define SERVER_MANAGED_FIELDS \
+	"uid", "resourceVersion", "generation", "creationTimestamp", "deletionTimestamp", \
+	"deletionGracePeriodSeconds", "selfLink", "managedFields"
+
+extern bool is_server_managed(const JsonbValue *key);
+
+/* Return the object without those fields, palloc'd; store.max_object_size applies to that. */
+extern Jsonb *object_content(Jsonb *object);
+
+extern bool is_dns_subdomain(const char *s, int length);
+
+/*
+ * Tell whether a kind is valid for custom resources but not CamelCase, like "postgresql".
+ * The checks here accept it in groups with a dot; sessions also require its registration.
+ */
+extern bool kind_needs_definition(const char *kind);
+
+/* Return metadata.generation, or 1 unless that is a positive 32-bit number. */
+extern int64 object_generation(Jsonb *object);
+
 /* Tell whether a stored object waits for its finalizers to let it go. */
 extern bool object_is_terminating(Jsonb *object);
 

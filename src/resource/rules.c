@@ -28,7 +28,6 @@
 
 #include "common/int.h"
 #include "common/store.h"
-#include "lib/qunique.h"
 #include "resource/json_patch.h"
 #include "resource/owners.h"
 #include "resource/resource.h"
@@ -124,6 +123,14 @@ stamp_version(OpenObject *open, int64 index)
 {
 	pg_lltoa(index, open->resource_version);
 	fields_set_string(&open->metadata, "resourceVersion", open->resource_version);
+}
+
+static void
+stamp_generation(OpenObject *open, int64 generation)
+{
+	JsonbValue	value = {.type = jbvNumeric, .val.numeric = int64_to_numeric(generation)};
+
+	fields_set(&open->metadata, "generation", &value);
 }
 
 /* Tell whether a deletion has to wait for finalizers. */
@@ -252,7 +259,7 @@ check_precondition(const Command *command, const StoredObject *current, Outcome 
 
 	if (command->has_expected && !expect_version(command, command->expected, current, outcome))
 		return false;
-	if (command->has_uid)
+	if (command->has_uid && command->admitted != ADMITTED_RESTORED)
 	{
 		uuid_text(&command->uid, uid);
 		if (!expect_uid(command, uid, UUID_TEXT_SIZE - 1, current, outcome))
@@ -279,7 +286,8 @@ check_identity(const Command *command, Jsonb *object, Outcome *outcome)
 		return false;
 	}
 
-	if (!key_equals(&key, &command->key))
+	if (!key_equals(&key, &command->key) ||
+		(command->version < 2 && kind_needs_definition(key.kind)))
 	{
 		refuse(outcome, ERRCODE_INVALID_PARAMETER_VALUE,
 			   psprintf("the identity of %s cannot change", key_display(&command->key)),
@@ -291,13 +299,19 @@ check_identity(const Command *command, Jsonb *object, Outcome *outcome)
 	return true;
 }
 
+static bool
+has_time(const OpenObject *open, const char *field)
+{
+	JsonbValue *value = fields_find(&open->metadata, field);
+
+	return value != NULL && value->type == jbvString && value->val.string.len == TIME_TEXT_SIZE - 1;
+}
+
 /* Stamp what is the store's, made or kept from the stored object, whatever the caller said. */
 static void
 stamp(OpenObject *open, const OpenObject *stored, const Command *command,
 	  const StoredObject *after)
 {
-	JsonbValue	generation;
-
 	uuid_text(&after->uid, open->uid);
 	fields_set_string(&open->metadata, "uid", open->uid);
 
@@ -309,13 +323,15 @@ stamp(OpenObject *open, const OpenObject *stored, const Command *command,
 	else
 	{
 		time_text(command->time, open->time);
-		fields_set_string(&open->metadata, "creationTimestamp", open->time);
-		fields_remove(&open->metadata, "deletionTimestamp");
+		if (command->admitted != ADMITTED_RESTORED || !has_time(open, "creationTimestamp"))
+			fields_set_string(&open->metadata, "creationTimestamp", open->time);
+		/* an import does not revive a terminating object */
+		if (command->reason != REASON_IMPORT || !has_time(open, "deletionTimestamp") ||
+			!has_finalizers(open))
+			fields_remove(&open->metadata, "deletionTimestamp");
 	}
 
-	generation.type = jbvNumeric;
-	generation.val.numeric = int64_to_numeric(after->generation);
-	fields_set(&open->metadata, "generation", &generation);
+	stamp_generation(open, after->generation);
 
 	/* the store has no use for them */
 	fields_remove(&open->metadata, "deletionGracePeriodSeconds");
@@ -355,67 +371,6 @@ keep_unspoken(Jsonb *object, Jsonb *stored)
 		object_metadata(object, "finalizers", &ignored) == NULL)
 		object = object_with(object, "finalizers", &finalizers);
 	return object;
-}
-
-static int
-compare_strings(const void *a, const void *b)
-{
-	return key_compare(a, b);
-}
-
-/*
- * Let finalizers of an object that is being deleted go, and none come.  If some
- * go, take out of the wanted ones those that are not held: what lets go is not
- * held up by what comes too late.  If none go and some are new, false, and the
- * first of these in *added.  Lists may have a hundred thousand items, so they are
- * sorted and searched, and what that takes is given back.
- */
-static bool
-let_finalizers_go(JsonbValue *wanted, const JsonbValue *held, JsonbValue *added)
-{
-	JsonbValue	news;
-	JsonbValue	olds;
-	JsonbValue *left;			/* of the new ones, those that are held */
-	int			n_left = 0;
-	int			n_held;
-	int			n_kept = 0;
-	bool	   *kept;
-	bool		some_added;
-
-	if (!value_is_array(wanted) || !value_is_array(held))
-		return true;
-	array_open(wanted->val.binary.data, &news);
-	array_open(held->val.binary.data, &olds);
-	qsort(olds.val.array.elems, olds.val.array.nElems, sizeof(JsonbValue), compare_strings);
-	n_held = qunique(olds.val.array.elems, olds.val.array.nElems, sizeof(JsonbValue),
-					 compare_strings);
-	kept = palloc0(sizeof(bool) * Max(n_held, 1));
-
-	left = news.val.array.elems;
-	for (int i = 0; i < news.val.array.nElems; i++)
-	{
-		const JsonbValue item = news.val.array.elems[i];
-		const JsonbValue *found = bsearch(&item, olds.val.array.elems, n_held,
-										  sizeof(JsonbValue), compare_strings);
-
-		if (found == NULL)
-		{
-			if (n_left == i)
-				*added = item;
-			continue;
-		}
-		left[n_left++] = item;
-		n_kept += !kept[found - olds.val.array.elems];
-		kept[found - olds.val.array.elems] = true;
-	}
-	some_added = (n_left < news.val.array.nElems);
-	news.val.array.nElems = n_left;
-	if (some_added && n_kept < n_held)
-		JsonbToJsonbValue(value_close(&news, 0), wanted);
-	pfree(kept);
-	pfree(olds.val.array.elems);
-	pfree(news.val.array.elems);
-	return !some_added || n_kept < n_held;
 }
 
 /* Limit the finalizers of an object that is being deleted.  False if it is refused. */
@@ -466,10 +421,14 @@ insert_object(const Command *command, Jsonb *object, int64 index, int32 ordinal,
 	StoredObject *after = &outcome->after;
 	OpenObject	open;
 
-	mint_uid(cluster_id, index, ordinal, &after->uid);
+	/* with the time, an index reused after a disk rollback cannot repeat a restored uid */
+	mint_uid(cluster_id, index, ordinal, command->version >= 2 ? &command->time : NULL,
+			 &after->uid);
 	after->create_revision = index;
 	after->resource_version = index;
-	after->generation = 1;
+	after->generation = command->admitted == ADMITTED_RESTORED ? object_generation(object) : 1;
+	if (command->admitted == ADMITTED_RESTORED && command->has_uid)
+		after->uid = command->uid;
 	set_expiry(command, false, after);
 
 	object_open(&open, object);
@@ -496,7 +455,8 @@ replace_object(const Command *command, const StoredObject *current, Jsonb *objec
 
 	*after = *current;
 	after->resource_version = index;
-	if (!spec_equals(&open, &stored))
+	if (command->admitted == ADMITTED_NEXT_GENERATION ||
+		(command->admitted != ADMITTED_SAME_GENERATION && !spec_equals(&open, &stored)))
 		after->generation++;
 	stamp(&open, &stored, command, after);
 	if (is_terminating(&open) && !limit_finalizers(command, &open, &stored, outcome))
@@ -565,9 +525,36 @@ is_too_large(const Outcome *outcome)
 		VARSIZE(outcome->after.object) > MAX_OBJECT_SIZE;
 }
 
+/* Refuse to grow an object to a size at which its writer could not update it. */
+static void
+limit_growth(const Command *command, const StoredObject *current, Outcome *outcome)
+{
+	Size		limit = (Size) command->max_size_kb * 1024;
+	Size		size;
+
+	if (limit == 0 || outcome->event == EVENT_NONE || outcome->event == EVENT_DELETED ||
+		VARSIZE(outcome->after.object) <= limit)
+		return;
+	size = VARSIZE(object_content(outcome->after.object));
+	if (size > limit && (current == NULL || size > VARSIZE(object_content(current->object))))
+		refuse(outcome, ERRCODE_PROGRAM_LIMIT_EXCEEDED,
+			   psprintf("%s would be too large", key_display(&command->key)),
+			   psprintf("It takes %zu bytes as jsonb; the limit is %zu bytes (store.max_object_size).",
+						size, limit),
+			   NULL);
+}
+
+/* Tell whether the rules for kinds with a CustomResourceDefinition apply. */
+static bool
+has_definition(const Command *command, Jsonb *schema)
+{
+	return command->version >= 2 && schema != NULL &&
+		member_value(member_object(&schema->root, "spec"), "definition", &(JsonbValue) {0});
+}
+
 /* Remove the object, or, if it has finalizers, note that it is to go when they are gone. */
 static void
-delete_object(const Command *command, const StoredObject *current, int64 index,
+delete_object(const Command *command, const StoredObject *current, Jsonb *schema, int64 index,
 			  Outcome *outcome)
 {
 	StoredObject *after = &outcome->after;
@@ -590,6 +577,8 @@ delete_object(const Command *command, const StoredObject *current, int64 index,
 		time_text(command->time, open.time);
 		fields_set_string(&open.metadata, "deletionTimestamp", open.time);
 		set_expiry(command, true, after);
+		if (has_definition(command, schema))
+			stamp_generation(&open, ++after->generation);
 		outcome->op = OUTCOME_DELETION_PENDING;
 		outcome->event = EVENT_MODIFIED;
 	}
@@ -648,13 +637,23 @@ check_existence(const Command *command, const StoredObject *current, Outcome *ou
 static bool
 changes_owners(const Command *command, const StoredObject *current)
 {
-	return command->manager != NULL || (current != NULL && apply_has_owners(current->object));
+	return command->admitted == ADMITTED_NO &&
+		(command->manager != NULL || (current != NULL && apply_has_owners(current->object)));
+}
+
+static bool
+may_defer_deletion(const Command *command, const StoredObject *current)
+{
+	return command->op == COMMAND_DELETE && current != NULL &&
+		(command->propagation > PROPAGATION_BACKGROUND ||
+		 object_metadata(current->object, "finalizers", &(JsonbValue) {0}) != NULL);
 }
 
 bool
 rules_schema_key(const Command *command, const StoredObject *current, ResourceKey *key)
 {
 	return (command->patch_type == PATCH_STRATEGIC ||
+			(command->version >= 2 && may_defer_deletion(command, current)) ||
 			(command->body != NULL && changes_owners(command, current))) &&
 		schema_key(&command->key, key);
 }
@@ -677,6 +676,7 @@ own_fields(const Command *command, const StoredObject *current, Jsonb *object,
 
 	time_text(command->time, time);
 	(void) schema_open(&command->key, registered, &schema);
+	schema.fills_defaults = has_definition(command, registered);
 	if (command->patch_type == PATCH_APPLY)
 		return apply_patch(current ? current->object : NULL, object, &writer, error);
 	return apply_ownership(current ? current->object : NULL, object, &writer, error);
@@ -707,7 +707,8 @@ patch_object(const Command *command, Jsonb *object, const StoredObject *current,
 		object = json_patch_apply(current->object, object, error);
 	else if (command->patch_type == PATCH_STRATEGIC)
 		object = patch_strategic(command, current->object, schema, error);
-	if (writes_status(command) && object != NULL && JB_ROOT_IS_OBJECT(object))
+	if (writes_status(command) && command->admitted == ADMITTED_NO &&
+		object != NULL && JB_ROOT_IS_OBJECT(object))
 		object = command->patch_type == PATCH_APPLY ? status_alone(object) :
 			status_written(current->object, object);
 	if (object != NULL && JB_ROOT_IS_OBJECT(object) && changes_owners(command, current))
@@ -761,7 +762,7 @@ decide(const Command *command, const StoredObject *current, Jsonb *schema, int64
 
 	if (command->op == COMMAND_DELETE)
 	{
-		delete_object(command, current, index, outcome);
+		delete_object(command, current, schema, index, outcome);
 		return;
 	}
 
@@ -790,6 +791,7 @@ decide(const Command *command, const StoredObject *current, Jsonb *schema, int64
 	}
 	if (is_too_large(outcome))
 		refuse_size(outcome, command, VARSIZE(outcome->after.object));
+	limit_growth(command, current, outcome);
 	if (object != command->body)
 		pfree(object);
 }

@@ -13,13 +13,6 @@
 #include "resource/object_path.h"
 #include "resource/schema.h"
 
-#define LIST_TYPE			"x-kubernetes-list-type"
-#define LIST_MAP_KEYS		"x-kubernetes-list-map-keys"
-#define MAP_TYPE			"x-kubernetes-map-type"
-#define PATCH_STRATEGY		"x-kubernetes-patch-strategy"
-#define PATCH_MERGE_KEY		"x-kubernetes-patch-merge-key"
-#define EMBEDDED_RESOURCE	"x-kubernetes-embedded-resource"
-
 bool
 schema_open(const ResourceKey *key, Jsonb *registered, Schema *schema)
 {
@@ -62,6 +55,7 @@ schema_child(const Schema *parent, const JsonbValue *key, Schema *child)
 	int			length = key->val.string.len;
 
 	memset(child, 0, sizeof(*child));
+	child->fills_defaults = parent->fills_defaults;
 	if (parent->is_object && string_is(key, "metadata"))
 		child->type = &builtin_metadata;
 	else if (parent->type != NULL)
@@ -88,6 +82,7 @@ void
 schema_items(const Schema *list, Schema *item)
 {
 	memset(item, 0, sizeof(*item));
+	item->fills_defaults = list->fills_defaults;
 	item->type = list->type;
 	item->openapi = member_object(list->openapi, "items");
 }
@@ -323,12 +318,6 @@ reduce_properties(const JsonbPair *properties, const PathStep *step, Fields *res
 	return true;
 }
 
-static bool
-is_scalar(const JsonbValue *value)
-{
-	return value->type == jbvString || value->type == jbvNumeric || value->type == jbvBool;
-}
-
 /* Check what is said of one place: does it make sense? */
 static bool
 check_place(JsonbContainer *schema, const PathStep *step, ObjectError *error)
@@ -374,7 +363,7 @@ reduce(JsonbContainer *schema, const PathStep *step, Fields *result, ObjectError
 	{
 		const JsonbPair *pair = &fields.pairs[i];
 		PathStep	inner = {step, &pair->key, 0};
-		bool		keep = (string_is(&pair->key, "default") && is_scalar(&pair->value)) ||
+		bool		keep = string_is(&pair->key, "default") ||
 			(string_is(&pair->key, "nullable") && pair->value.type == jbvBool);
 
 		for (int j = 0; j < lengthof(kept); j++)
@@ -407,7 +396,8 @@ schema_reduce(Jsonb *openapi, ObjectError *error)
 	}
 	if (member_object(schema, "openAPIV3Schema") != NULL)
 		schema = member_object(schema, "openAPIV3Schema");
-	if (member_object(schema, "properties") == NULL)
+	if (member_object(schema, "properties") == NULL && !member_is(schema, "type", "object") &&
+		!member_true(schema, PRESERVE))
 	{
 		refuse(error, NULL, "must be that of an object, with properties");
 		return NULL;

@@ -38,6 +38,17 @@
 #define DEFINITION_GROUP	"apiextensions.k8s.io"
 #define DEFINITION_KIND		"CustomResourceDefinition"
 
+/* Kubernetes' extensions of OpenAPI. */
+#define LIST_TYPE			"x-kubernetes-list-type"
+#define LIST_MAP_KEYS		"x-kubernetes-list-map-keys"
+#define MAP_TYPE			"x-kubernetes-map-type"
+#define PATCH_STRATEGY		"x-kubernetes-patch-strategy"
+#define PATCH_MERGE_KEY		"x-kubernetes-patch-merge-key"
+#define EMBEDDED_RESOURCE	"x-kubernetes-embedded-resource"
+#define PRESERVE			"x-kubernetes-preserve-unknown-fields"
+#define INT_OR_STRING		"x-kubernetes-int-or-string"
+#define CEL_RULES			"x-kubernetes-validations"
+
 typedef struct Schema
 {
 	/* at most one of type, field and openapi says something */
@@ -45,6 +56,7 @@ typedef struct Schema
 	const BuiltinField *field;	/* by which type was reached */
 	JsonbContainer *openapi;	/* not ours; NULL if nothing is known */
 	bool		is_object;		/* a whole object, with metadata */
+	bool		fills_defaults; /* admission adds the defaults of openapi */
 } Schema;
 
 /*

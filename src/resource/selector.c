@@ -17,11 +17,11 @@
 #include "lib/stringinfo.h"
 #include "mb/pg_wchar.h"
 #include "resource/resource.h"
+#include "resource/resource.h"
 #include "resource/selector.h"
 #include "utils/builtins.h"
 
 /* Kubernetes' limits, in bytes */
-#define MAX_PREFIX_LENGTH	253
 #define MAX_NAME_LENGTH		63
 
 typedef enum TokenKind
@@ -160,7 +160,7 @@ is_alphanumeric(char c)
 }
 
 /* Match ([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9] */
-static bool
+bool
 is_label_name(const char *s, int length)
 {
 	if (length < 1 || length > MAX_NAME_LENGTH ||
@@ -174,36 +174,25 @@ is_label_name(const char *s, int length)
 	return true;
 }
 
-/* Match DNS-1123: lower-case labels of letters, digits and "-", joined by dots. */
-static bool
-is_label_prefix(const char *s, int length)
+bool
+is_label_key(const char *s, int length)
 {
-	if (length < 1 || length > MAX_PREFIX_LENGTH)
-		return false;
-	for (int i = 0; i < length; i++)
-	{
-		bool		at_edge = (i == 0 || s[i - 1] == '.' || i == length - 1 || s[i + 1] == '.');
+	const char *slash = memchr(s, '/', length);
+	const char *name = slash ? slash + 1 : s;
 
-		if (s[i] == '.' ? at_edge && (i == 0 || i == length - 1 || s[i - 1] == '.') :
-			!((is_alphanumeric(s[i]) && !(s[i] >= 'A' && s[i] <= 'Z')) ||
-			  (s[i] == '-' && !at_edge)))
-			return false;
-	}
-	return true;
+	return (slash == NULL || is_dns_subdomain(s, slash - s)) &&
+		is_label_name(name, length - (name - s));
 }
 
 static char *
 take_key(Scanner *scanner)
 {
 	const char *s = scanner->token;
-	const char *slash = memchr(s, '/', scanner->length);
-	const char *name = slash ? slash + 1 : s;
 	char	   *key;
 
 	if (scanner->kind != TOKEN_WORD)
 		refuse_token(scanner, "the key of a label");
-	if ((slash && !is_label_prefix(s, slash - s)) ||
-		!is_label_name(name, scanner->length - (name - s)))
+	if (!is_label_key(s, scanner->length))
 		refuse("label",
 			   "At character %d: \"%.*s\" is no key of a label: a name of at most %d letters, digits, \"-\", \"_\" and \".\" that begins and ends with a letter or digit, optionally behind a DNS subdomain and \"/\".",
 			   place(scanner), scanner->length, s, MAX_NAME_LENGTH);

@@ -83,4 +83,8 @@ extern Selector *selector_parse(const char *label_selector, const char *field_se
 extern bool selector_matches(const Selector *selector, const ResourceKey *key,
 							 Jsonb *object);
 
+/* Check the syntax of a nonempty label value, and of a key, which may have a DNS prefix. */
+extern bool is_label_name(const char *s, int length);
+extern bool is_label_key(const char *s, int length);
+
 #endif							/* STORE_SELECTOR_H */

@@ -29,10 +29,7 @@
 #include "resource/work.h"
 
 /* Of metadata: what the store stamps, and what makes the identity. */
-static const char *const stamps[] = {
-	"uid", "resourceVersion", "generation", "creationTimestamp", "deletionTimestamp",
-	"deletionGracePeriodSeconds", "selfLink", "managedFields"
-};
+static const char *const stamps[] = {SERVER_MANAGED_FIELDS};
 static const char *const identity[] = {"name", "namespace"};
 
 static bool
@@ -89,11 +86,16 @@ with_managers(Jsonb *object, const Managers *managers, const char *api_version)
 	return object_with(object, "managedFields", managers_encode(managers, api_version));
 }
 
-/* Return what is wanted, without what is the store's. */
-static Jsonb *
-without_stamps(Jsonb *object)
+Jsonb *
+apply_forget_times(Jsonb *object)
 {
-	return object_without(object, stamps, lengthof(stamps));
+	Managers	managers;
+
+	managers_decode(managed_fields(object), &managers);
+	for (int i = 0; i < managers.n; i++)
+		managers.entries[i].time.type = jbvNull;
+	managers_finish(&managers);
+	return with_managers(object, &managers, "");
 }
 
 static void
@@ -253,7 +255,7 @@ apply_patch(Jsonb *live, Jsonb *wanted, const FieldWriter *writer, ObjectError *
 			   "Field metadata.managedFields must not be applied.", NULL);
 		return NULL;
 	}
-	JsonbToJsonbValue(without_stamps(wanted), &root);
+	JsonbToJsonbValue(object_content(wanted), &root);
 	if (!value_check(&root, writer->schema, error))
 		return NULL;
 	wanted_fields = ownable(value_fields(&root, writer->schema));
@@ -472,11 +474,8 @@ collect_changes(Diff *diff, StringInfo path, const FieldSet *change, const Jsonb
 }
 
 ApplyChange *
-apply_diff(Jsonb *live, Jsonb *wanted, const FieldWriter *writer, int *n_changes,
-		   ObjectError *error)
+apply_diff(Jsonb *live, Jsonb *result, const FieldWriter *writer, int *n_changes)
 {
-	FieldWriter forced = *writer;
-	Jsonb	   *result;
 	Diff		diff = {.changes = palloc(sizeof(ApplyChange)), .room = 1};
 	Managers	managers;
 	Manager    *self;
@@ -487,12 +486,8 @@ apply_diff(Jsonb *live, Jsonb *wanted, const FieldWriter *writer, int *n_changes
 	JsonbValue	after;
 	StringInfoData path;
 
-	forced.force = true;
-	result = apply_patch(live, wanted, &forced, error);
-	if (result == NULL)
-		return NULL;
-	JsonbToJsonbValue(live ? without_stamps(live) : empty_object(), &before);
-	JsonbToJsonbValue(without_stamps(result), &after);
+	JsonbToJsonbValue(live ? object_content(live) : empty_object(), &before);
+	JsonbToJsonbValue(object_content(result), &after);
 	value_compare(&before, &after, writer->schema, &change, &gained);
 
 	managers_decode(managed_fields(live), &managers);

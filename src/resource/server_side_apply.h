@@ -65,12 +65,12 @@ typedef struct ApplyChange
 	char	  **owners;
 } ApplyChange;
 
-/*
- * Return what apply_patch() would change, with force, in the order of the
- * paths; NULL if it would be refused, and why in *error.
- */
-extern ApplyChange *apply_diff(Jsonb *live, Jsonb *wanted, const FieldWriter *writer,
-							   int *n_changes, ObjectError *error);
+/* Return how the result of an apply differs from live, in the order of the paths. */
+extern ApplyChange *apply_diff(Jsonb *live, Jsonb *result, const FieldWriter *writer,
+							   int *n_changes);
+
+/* Return the object in a form for comparisons that ignore the times in managedFields. */
+extern Jsonb *apply_forget_times(Jsonb *object);
 
 /* Tell whether fields of this object have owners. */
 extern bool apply_has_owners(Jsonb *object);

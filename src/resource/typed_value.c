@@ -425,6 +425,29 @@ value_compare(const JsonbValue *before, const JsonbValue *after, const Schema *s
  * ------------------------------------------------------------------------
  */
 
+/* Tell whether a value is a map in which every field has its default. */
+static bool
+has_only_defaults(const JsonbValue *value, const Schema *schema)
+{
+	Fields		fields;
+
+	if (!value_is_object(value))
+		return false;
+	fields_open_value(&fields, value);
+	for (int i = 0; i < fields.n_pairs; i++)
+	{
+		const JsonbValue *field = &fields.pairs[i].value;
+		JsonbValue	fallback;
+		Schema		child;
+
+		schema_child(schema, &fields.pairs[i].key, &child);
+		if (!member_value(child.openapi, "default", &fallback) ||
+			(!value_equals(&fallback, field) && !has_only_defaults(field, &child)))
+			return false;
+	}
+	return true;
+}
+
 /* Prune what is at a step; false if nothing is left. */
 static bool
 prune_at(const JsonbValue *step, const JsonbValue *value, const FieldSet *given_up,
@@ -441,6 +464,8 @@ prune_at(const JsonbValue *step, const JsonbValue *value, const FieldSet *given_
 	if (entry->children == NULL)
 		return true;
 	value_prune(value, entry->children, keep ? keep->children : NULL, schema, result);
+	if (keep == NULL && schema->fills_defaults && has_only_defaults(result, schema))
+		return false;
 	return (keep != NULL && keep->member) ||
 		!(value_is_object(result) || value_is_array(result)) ||
 		n_children(result) > 0 || n_children(value) == 0;

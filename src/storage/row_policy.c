@@ -399,6 +399,22 @@ policy_check_write(const Command *command)
 }
 
 bool
+policy_may_delete(const ResourceKey *key)
+{
+	Oid			table = find_table(TABLE_RESOURCES);
+	Facts		facts = facts_of_key(key);
+	Relation	rel;
+	bool		allowed;
+
+	if (is_unrestricted() || !OidIsValid(table) || !is_restricted(table))
+		return true;
+	rel = table_open(table, AccessShareLock);
+	allowed = admit(rel, ACL_DELETE_CHR, false, &facts);
+	table_close(rel, AccessShareLock);
+	return allowed;
+}
+
+bool
 policy_may_read(const ResourceKey *key)
 {
 	Oid			table;

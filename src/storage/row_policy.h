@@ -28,6 +28,9 @@ extern bool policy_is_for(const RowSecurityPolicy *policy, char command, Oid rol
 /* Raise an ERROR unless the current role may give this command. */
 extern void policy_check_write(const Command *command);
 
+/* Tell whether policies let the current role delete this resource. */
+extern bool policy_may_delete(const ResourceKey *key);
+
 /* Tell whether the current role may read this resource, and the table. */
 extern bool policy_may_read(const ResourceKey *key);
 

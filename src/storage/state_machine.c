@@ -479,6 +479,18 @@ find_row(const ResourceKey *key, Datum *values, bool *isnull)
 	return slot;
 }
 
+/* Tell whether any resource has this uid.  find_row() must have opened the table. */
+static bool
+uid_exists(const pg_uuid_t *uid)
+{
+	Datum		value = PointerGetDatum(uid);
+	bool		isnull = false;
+
+	return table_writer_find(machine.resources,
+							 table_writer_index(machine.resources, "resources_pkey"), &value,
+							 &isnull) != NULL;
+}
+
 /* Read all but the object. */
 static void
 read_stamps(const Datum *values, const bool *isnull, StoredObject *stored)
@@ -771,6 +783,7 @@ state_machine_apply(const Command *command, uint64 index, Outcome *outcome)
 	const StoredObject *before;
 	StoredObject schema = {0};
 	ResourceKey of_schema;
+	Command		without_uid;
 
 	if (command->version >= 2)
 		lease_store_begin_digest();
@@ -786,6 +799,13 @@ state_machine_apply(const Command *command, uint64 index, Outcome *outcome)
 	}
 	state_machine_key(&command->key, values, isnull);
 	slot = find_resource(&command->key, values, isnull, &current);
+	if (slot == NULL && command->admitted == ADMITTED_RESTORED && uid_exists(&command->uid))
+	{
+		/* a copy under another name gets a uid of its own */
+		without_uid = *command;
+		without_uid.has_uid = false;
+		command = &without_uid;
+	}
 	if (rules_schema_key(command, slot ? &current : NULL, &of_schema))
 	{
 		/* the slot is about to hold another row, and then this one again */

@@ -469,6 +469,8 @@ equality_of(Oid type)
 			return F_BYTEAEQ;
 		case BOOLOID:
 			return F_BOOLEQ;
+		case UUIDOID:
+			return F_UUID_EQ;
 		default:
 			elog(ERROR, "no key of the store is of type %u", type);
 	}

@@ -3,7 +3,7 @@
  * garbage_collector.c
  *	  The leader deletes what depended on objects that are gone.
  *
- * What is to be done is a question to the tables, store_internal.garbage(): it compares
+ * What is to be done is a question to the tables, store_internal.find_garbage(): it compares
  * uids, so another object of the same name is another owner, and wants to see the deletion in
  * the history, so an owner that this store never had is no reason to delete anything.
  *
@@ -60,6 +60,13 @@ static int	n_together = 64;	/* are looked at next */
 static int64 next_page = 0;		/* all before it has been looked at; -1: all */
 static int	next_row = 0;		/* in it */
 static uint64 not_before_ms = 0;
+
+/*
+ * The applied index when this process first saw protocol version 2; -1 until then.  Earlier
+ * imports may look like ordinary writes, so only dependents created after this index are
+ * collected for a deletion that preceded them.
+ */
+static int64 imports_marked_since = -1;
 
 static void
 forget_suspects(void)
@@ -133,21 +140,24 @@ read_pages(void)
 static bool
 propose_garbage(void)
 {
-	static SPIPlanPtr plan = NULL;
-	Oid			types[] = {TEXTARRAYOID, INT4OID, INT4OID, INT4OID};
+	static SPIPlanPtr plans[2];
+	SPIPlanPtr *plan = &plans[imports_marked_since >= 0];
+	Oid			types[] = {TEXTARRAYOID, INT4OID, INT4OID, INT4OID, INT8OID};
 	Datum		args[] = {
 		suspects, Int32GetDatum(first_suspect), Int32GetDatum(first_suspect + n_together - 1),
-		Int32GetDatum(BATCH_ROWS)
+		Int32GetDatum(BATCH_ROWS), Int64GetDatum(imports_marked_since)
 	};
 
-	if (plan == NULL)
+	if (*plan == NULL)
 	{
-		plan = SPI_prepare("SELECT * FROM store_internal.garbage($1[$2:$3], $4)",
-						   lengthof(types), types);
-		if (plan == NULL || SPI_keepplan(plan) != 0)
+		*plan = SPI_prepare(imports_marked_since >= 0 ?
+							"SELECT * FROM store_internal.find_garbage($1[$2:$3], $4, $5)" :
+							"SELECT * FROM store_internal.garbage($1[$2:$3], $4)",
+							lengthof(types), types);
+		if (*plan == NULL || SPI_keepplan(*plan) != 0)
 			elog(ERROR, "could not prepare a query on the store");
 	}
-	if (SPI_execute_plan(plan, args, NULL, false, 0) != SPI_OK_SELECT)
+	if (SPI_execute_plan(*plan, args, NULL, false, 0) != SPI_OK_SELECT)
 		elog(ERROR, "could not look for garbage");
 	(void) housekeeping_propose_rows();
 	return SPI_processed > 0;
@@ -194,6 +204,8 @@ garbage_tend(void)
 {
 	uint64		now_ms = monotonic_ms();
 
+	if (imports_marked_since < 0 && status_version() >= 2)
+		imports_marked_since = (int64) pg_atomic_read_u64(&progress->applied_index);
 	if (!status_is_leader() || status_version() == 0)
 	{
 		suspects_forget();
