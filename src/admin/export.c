@@ -25,6 +25,7 @@
 #include "api/write.h"
 
 #include "access/xact.h"
+#include "admin/export.h"
 #include "common/clock.h"
 #include "common/compat.h"
 #include "executor/spi.h"
@@ -79,9 +80,8 @@ count_rows(const char *table, Snapshot snapshot)
 	return count;
 }
 
-/* Raise an ERROR if there is anything in a table that the current role does not see. */
-static void
-check_sees_all(const char *table, Snapshot snapshot)
+bool
+export_sees_all(const char *table, Snapshot snapshot)
 {
 	OwnerScope	scope;
 	int64		count;
@@ -89,9 +89,16 @@ check_sees_all(const char *table, Snapshot snapshot)
 	owner_enter(&scope);
 	count = count_rows(table, snapshot);
 	owner_leave(&scope);
-	if (count > 0 &&
-		(pg_class_aclcheck(table_oid(table), GetUserId(), ACL_SELECT) != ACLCHECK_OK ||
-		 count_rows(table, snapshot) < count))
+	return count == 0 ||
+		(pg_class_aclcheck(table_oid(table), GetUserId(), ACL_SELECT) == ACLCHECK_OK &&
+		 count_rows(table, snapshot) == count);
+}
+
+/* Raise an ERROR if there is anything in a table that the current role does not see. */
+static void
+check_sees_all(const char *table, Snapshot snapshot)
+{
+	if (!export_sees_all(table, snapshot))
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 				 errmsg("permission denied for an export"),

@@ -13,16 +13,21 @@
 #include "admin/join.h"
 #include "api/api.h"
 
+#include "access/xact.h"
 #include "common/clock.h"
 #include "common/compat.h"
 #include "ipc/raft_queue.h"
 #include "ipc/request.h"
 #include "ipc/node_status.h"
+#include "storage/backup_file.h"
 #include "storage/row_policy.h"
+#include "utils/builtins.h"
+#include "utils/resowner.h"
 #include "utils/uuid.h"
 
 STORE_FUNCTION(store_keep_identity);
 STORE_FUNCTION(store_restore_as_new_cluster);
+STORE_FUNCTION(store_restore_snapshot);
 STORE_FUNCTION(store_recover_without_quorum);
 
 Answer
@@ -101,6 +106,71 @@ store_restore_as_new_cluster(PG_FUNCTION_ARGS)
 	policy_check_superuser("store.restore_as_new_cluster()");
 	api_check_write("store.restore_as_new_cluster()");
 	return new_cluster(RECOVER_AS_NEW_CLUSTER, NULL);
+}
+
+/*
+ * Check that the node is empty and the file valid, and return its revision.  The subtransaction
+ * releases the table locks, for which the raft worker would wait.
+ */
+static uint64
+check_restore(const char *path)
+{
+	MemoryContext context = CurrentMemoryContext;
+	ResourceOwner owner = CurrentResourceOwner;
+	volatile uint64 revision = 0;
+	ErrorData  *volatile error = NULL;
+
+	BeginInternalSubTransaction(NULL);
+	PG_TRY();
+	{
+		if (!state_machine_is_empty())
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("cannot restore a snapshot on a node that has data"),
+					 errhint("Restore it into a new cluster.")));
+		revision = backup_file_check(path);
+	}
+	PG_CATCH();
+	{
+		error = take_error(context);
+	}
+	PG_END_TRY();
+	RollbackAndReleaseCurrentSubTransaction();
+	MemoryContextSwitchTo(context);
+	CurrentResourceOwner = owner;
+	if (error != NULL)
+		ReThrowError(error);
+	return revision;
+}
+
+Datum
+store_restore_snapshot(PG_FUNCTION_ARGS)
+{
+	RecoverRequest request = {.verb = RECOVER_AS_NEW_CLUSTER};
+	NodeStatus *node = status_copy();
+	bool		dry_run;
+	uint64		revision;
+	RequestId	id;
+	Answer		answer;
+
+	policy_check_superuser("store.restore_snapshot()");
+	api_check_argument(fcinfo, 0, "path");
+	api_check_argument(fcinfo, 1, "dry_run");
+	api_check_write("store.restore_snapshot()");
+	text_to_cstring_buffer(PG_GETARG_TEXT_PP(0), request.snapshot, sizeof(request.snapshot));
+	dry_run = PG_GETARG_BOOL(1);
+	if (!dry_run && node->n_members > 1 && !node->detached)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("cannot restore a snapshot while the cluster has other members"),
+				 errhint("Restore it before the others join, or use \"storectl snapshot restore\".")));
+	revision = check_restore(request.snapshot);
+	if (dry_run)
+		PG_RETURN_INT64((int64) revision);
+	request_begin(&id);
+	request_call(QUEUED_RECOVER, &id, (char *) &request, sizeof(request), &answer);
+	wait_until_attached();
+	PG_RETURN_INT64((int64) answer.index);
 }
 
 Datum

@@ -9,10 +9,12 @@
  */
 #include "cluster/founding.h"
 
+#include "access/xact.h"
 #include "common/clock.h"
 #include "executor/spi.h"
 #include "fmgr.h"
 #include "cluster/server_identity.h"
+#include "storage/backup_file.h"
 #include "storage/state_machine.h"
 #include "storage/state_copy.h"
 #include "ipc/request.h"
@@ -20,6 +22,7 @@
 #include "replication/incarnation.h"
 #include "storage/ipc.h"
 #include "storage/table_writer.h"
+#include "utils/snapmgr.h"
 #include "utils/builtins.h"
 #include "utils/fmgrprotos.h"
 #include "utils/timestamp.h"
@@ -40,6 +43,7 @@ static struct
 	RequestId	request;
 	uint64		applied;		/* when it was last seen to move */
 	uint64		moved_ms;
+	char		snapshot[MAXPGPATH];	/* file to load, or empty */
 }			founding;
 
 /* ------------------------------------------------------------------------
@@ -143,13 +147,46 @@ founding_describe_cluster(RaftState *state)
 	server_identity_here(&state->home);
 }
 
+/* Fill the empty tables from the snapshot file, and move the first revision past it. */
+static void
+load_snapshot(RaftState *next)
+{
+	MemoryContext context = CurrentMemoryContext;
+
+	PG_TRY();
+	{
+		uint64		base;
+
+		/* A write may have been applied since the session checked. */
+		PushActiveSnapshot(GetLatestSnapshot());
+		if (!state_machine_is_empty())
+			elog(ERROR, "the node is no longer empty");
+		PopActiveSnapshot();
+		state_machine_clear();
+		base = choose_base(backup_file_load(founding.snapshot, &founding.request));
+		next->base_index = Max(next->base_index, base);
+		CommandCounterIncrement();
+	}
+	PG_CATCH();
+	{
+		ErrorData  *error = take_error(context);
+
+		/* Have worker_try() return it, so that the session gets the message. */
+		error->sqlerrcode = ERRCODE_DATA_CORRUPTED;
+		ReThrowError(error);
+	}
+	PG_END_TRY();
+}
+
 /* Write the new state.  The apply worker is locked out, and the history begins anew. */
 static void
 write_new_cluster(void *arg)
 {
-	const RaftState *next = (const RaftState *) arg;
+	RaftState  *next = (RaftState *) arg;
 
 	state_copy_lock();
+	if (founding.snapshot[0] != '\0')
+		load_snapshot(next);
 	log_store_reset(next);
 	incarnation_forget();
 	table_truncate("events");
@@ -190,6 +227,13 @@ found_cluster(const FormerMember *former, uint64 applied)
 	next->base_index = choose_base(find_last_revision(former));
 	next->start = server_identity_next_start(former->state.start);
 	problem = worker_try("founding a new cluster", write_new_cluster, next);
+	if (problem != NULL && founding.snapshot[0] != '\0')
+	{
+		request_refuse(&founding.request, ERRCODE_DATA_CORRUPTED,
+					   psprintf("could not restore the snapshot: %s", problem),
+					   "Nothing was changed.", NULL);
+		proc_exit(1);			/* to resume as before */
+	}
 	if (problem != NULL)
 	{
 		request_refuse(&founding.request, ERRCODE_DATA_CORRUPTED,
@@ -237,6 +281,7 @@ founding_begin(const QueuedRecord *record)
 	}
 	founding.asked = true;
 	founding.request = record->request;
+	strlcpy(founding.snapshot, ((const RecoverRequest *) record->data)->snapshot, MAXPGPATH);
 	founding.moved_ms = monotonic_ms();
 }
 

@@ -100,6 +100,7 @@ typedef struct RecoverRequest
 {
 	RecoverVerb verb;
 	pg_uuid_t	cluster_id;		/* what is given up; WITHOUT_QUORUM only */
+	char		snapshot[MAXPGPATH];	/* file to load, or empty; AS_NEW_CLUSTER only */
 } RecoverRequest;
 
 extern const SharedMemory request_memory;
