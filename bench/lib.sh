@@ -28,7 +28,7 @@ bench_enter()
 	n_huge=$(cat /proc/sys/vm/nr_hugepages)
 	# shellcheck disable=SC2064
 	trap "rm -rf '$folder'; reserve_huge_pages $n_huge" EXIT
-	reserve_huge_pages 1024
+	[ "${HUGE_PAGES:-}" = 0 ] || reserve_huge_pages 1024
 	BENCH_COMMIT=$(git rev-parse --short HEAD 2>/dev/null || say unknown)
 	if [ -n "$(git status --porcelain -- src sql Makefile 2>/dev/null)" ]; then
 		BENCH_COMMIT=$BENCH_COMMIT-changed

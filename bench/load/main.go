@@ -1,0 +1,95 @@
+// Load runs one workload against etcd endpoints and prints its figures as JSON.
+//
+//	load -endpoints A,B,C -tls DIRECTORY [flags] WORKLOAD
+//
+// Any failed request ends it with an error. bench/production is its driver.
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"flag"
+	"log"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"go.etcd.io/etcd/client/pkg/v3/transport"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+)
+
+var (
+	endpoints = flag.String("endpoints", "", "URLs, separated by commas")
+	directory = flag.String("tls", "", "directory with ca.crt, app.crt and app.key")
+	kindName  = flag.String("kind", "pods", "pods, leases or blobs")
+	count     = flag.Int("count", 20000, "number of objects or etcd leases")
+	clients   = flag.Int("clients", 64, "concurrent requests")
+	duration  = flag.Duration("duration", 3*time.Second, "length of a timed workload")
+	leaseTTL  = flag.Int64("ttl", 0, "TTL of etcd leases in seconds; fill attaches its keys to one")
+)
+
+type figures map[string]float64
+
+// A run has one connection to each endpoint, like one API server on each member.
+type run struct {
+	context.Context
+	kind
+	members []*clientv3.Client
+}
+
+func must[T any](value T, err error) T {
+	if err != nil {
+		log.Fatal(err)
+	}
+	return value
+}
+
+// repeat calls operation concurrently, total times, or for the duration if total is 0.
+func (r run) repeat(total int, operation func(member *clientv3.Client, client, i int)) figures {
+	var next atomic.Int64
+	var group sync.WaitGroup
+	latencies := make([][]float64, *clients)
+	start := time.Now()
+	for client := range *clients {
+		group.Go(func() {
+			for {
+				i, begin := int(next.Add(1)-1), time.Now()
+				if total > 0 && i >= total || total == 0 && begin.Sub(start) > *duration {
+					return
+				}
+				operation(r.members[i%len(r.members)], client, i)
+				latencies[client] = append(latencies[client], time.Since(begin).Seconds()*1000)
+			}
+		})
+	}
+	group.Wait()
+	seconds := time.Since(start).Seconds()
+	all := slices.Concat(latencies...)
+	slices.Sort(all)
+	return figures{"operations": float64(len(all)), "seconds": seconds,
+		"p50": all[len(all)/2], "p99": all[len(all)*99/100]}
+}
+
+func main() {
+	flag.Parse()
+	ctx, cancel := context.WithTimeout(context.Background(), *duration+30*time.Minute)
+	defer cancel()
+	r := run{Context: ctx, kind: kinds[*kindName]}
+	workload := workloads[flag.Arg(0)]
+	if workload == nil || r.prefix == "" {
+		log.Fatal("unknown workload or kind")
+	}
+	files := transport.TLSInfo{TrustedCAFile: *directory + "/ca.crt",
+		CertFile: *directory + "/app.crt", KeyFile: *directory + "/app.key"}
+	for _, url := range strings.Split(*endpoints, ",") {
+		member := must(clientv3.New(clientv3.Config{Endpoints: []string{url},
+			TLS: must(files.ClientConfig()), Logger: zap.NewNop()}))
+		must(member.Get(ctx, r.prefix))
+		r.members = append(r.members, member)
+	}
+	must(os.Stdout.Write(must(json.Marshal(workload(r)))))
+}
