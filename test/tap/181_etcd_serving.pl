@@ -125,7 +125,11 @@ my $before = $failures->();
 ok(StoreCluster::poll('send failures', sub { $failures->() > $before + 2 }),
 	'send failures keep rising while a peer is down');
 
+# A restart of its raft worker deposes the leader without waiting for the old election timeout.
 $cluster->set_election_timeout('1s');
+$leader->safe_psql('postgres', q{
+	SELECT pg_terminate_backend(pid) FROM pg_stat_activity
+	WHERE backend_type = 'store raft worker'});
 ok($cluster->await($watch, qr/no leader/), 'a watch that requires a leader ends');
 ok($cluster->await($observer, qr/no leader/), 'so does any other such stream');
 like(page('/health'), qr/^503 .*RAFT NO LEADER/, '/health fails');
