@@ -26,6 +26,7 @@
 #include "etcd/loop.h"
 #include "etcd/reload.h"
 #include "etcd/service.h"
+#include "etcd/snapshot.h"
 #include "etcd/watch.h"
 
 #define KEPT_MEMORY		(16 * 1024 * 1024)
@@ -114,6 +115,7 @@ main(int argc, char **argv)
 	if (options.memory_mb > 0)
 		connection_limit_memory((size_t) options.memory_mb * 1024 * 1024);
 	connection_init();
+	snapshot_init(options.conninfo);
 	loop_at_end_of_turn(follow_state);
 	loop_run();
 	return 0;

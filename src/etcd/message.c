@@ -146,6 +146,9 @@ MESSAGE(hash_kv_request, ONE(1, INT64, "revision"));
 MESSAGE(hash_kv_response,
 		HEADER, ONE(2, UINT32, "hash"), ONE(3, INT64, "compact_revision"),
 		ONE(4, INT64, "hash_revision"));
+MESSAGE(snapshot_response,
+		HEADER, ONE(2, UINT64, "remaining_bytes"), ONE(3, BYTES, "blob"),
+		ONE(4, STRING, "version"));
 MESSAGE(move_leader_request, ONE(1, UINT64, "targetID"));
 MESSAGE(authenticate_request, ONE(1, STRING, "name"), ONE(2, STRING, "password"));
 MESSAGE(authenticate_response, HEADER, ONE(2, STRING, "token"));
@@ -297,6 +300,8 @@ static const Method methods[] = {
 	RPC(Maintenance, Defragment, "maintenance/defragment", nothing, only_header),
 	RPC(Maintenance, Hash, "maintenance/hash", nothing, hash_response),
 	RPC(Maintenance, HashKV, "maintenance/hashkv", hash_kv_request, hash_kv_response),
+	RPC(Maintenance, Snapshot, "maintenance/snapshot", nothing, snapshot_response,
+		.kind = METHOD_SNAPSHOT, .streaming = STREAMS_RESPONSES, .sharing = SHARES_SNAPSHOT),
 	RPC(Maintenance, MoveLeader, "maintenance/transfer-leadership", move_leader_request,
 		only_header),
 
@@ -352,7 +357,6 @@ static const struct
 	{"/etcdserverpb.Cluster/MemberRemove", "not by clients: use store.remove_member()"},
 	{"/etcdserverpb.Cluster/MemberUpdate", "not by clients: use the setting store.advertise"},
 	{"/etcdserverpb.Cluster/MemberPromote", "not by clients: learners become voters by themselves"},
-	{"/etcdserverpb.Maintenance/Snapshot", "not here: use backups of PostgreSQL, or store.export()"},
 	{"/etcdserverpb.Maintenance/Downgrade", "not here: the version is that of the extension"},
 };
 

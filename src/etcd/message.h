@@ -56,6 +56,7 @@ typedef enum MethodKind
 	METHOD_KEEP_ALIVE,
 	METHOD_WATCH,				/* watch.c */
 	METHOD_HEALTH,				/* probe.c */
+	METHOD_SNAPSHOT,			/* snapshot.c */
 	METHOD_LOCK,				/* this and the rest: lock.c */
 	METHOD_UNLOCK,
 	METHOD_CAMPAIGN,

@@ -21,6 +21,7 @@
 #include "etcd/loop.h"
 #include "etcd/probe.h"
 #include "etcd/token_use.h"
+#include "etcd/snapshot.h"
 #include "etcd/watch.h"
 #include "protocol/protobuf.h"
 
@@ -285,6 +286,8 @@ service_message(Call *call, const uint8_t *message, size_t length)
 		login_begin(call, message, length);
 	else if (method->kind == METHOD_HEALTH)
 		probe_grpc(call, message, length);
+	else if (method->kind == METHOD_SNAPSHOT)
+		snapshot_begin(call);
 	else
 		lock_message(call, message, length);
 }
@@ -306,6 +309,7 @@ service_close(Call *call)
 		call->query = NULL;
 	}
 	keep_alive_close(call);
+	snapshot_forget(call);
 	if (call->login != NULL)
 		login_forget(call->login);
 	if (call->lock != NULL)

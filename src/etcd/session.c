@@ -409,37 +409,44 @@ session_prepare(Session *session)
 	session_flush(session);
 }
 
+PGconn *
+session_connect_start(const char *conninfo)
+{
+	/* The server recognizes these sessions by name; see ipc/member_sessions.c. */
+	const char *keywords[] = {"dbname", "application_name", NULL};
+	const char *values[] = {conninfo, ETCD_PROGRAM, NULL};
+
+	return PQconnectStartParams(keywords, values, 1);
+}
+
+PostgresPollingStatusType
+session_connect_poll(Source *source, PGconn *connection)
+{
+	PostgresPollingStatusType polling = PQconnectPoll(connection);
+
+	/* libpq may have gone on to the next address, with a new socket */
+	loop_forget(source);
+	if (polling == PGRES_POLLING_READING || polling == PGRES_POLLING_WRITING)
+		loop_watch(source, PQsocket(connection),
+				   polling == PGRES_POLLING_READING ? EPOLLIN : EPOLLOUT);
+	return polling;
+}
+
 static void
 session_continue_connecting(Session *session)
 {
-	PostgresPollingStatusType polling = PQconnectPoll(session->connection);
+	PostgresPollingStatusType polling = session_connect_poll(&session->source, session->connection);
 
-	/* libpq may have gone on to the next address, with a new socket */
-	loop_forget(&session->source);
-	switch (polling)
-	{
-		case PGRES_POLLING_READING:
-			loop_watch(&session->source, PQsocket(session->connection), EPOLLIN);
-			break;
-		case PGRES_POLLING_WRITING:
-			loop_watch(&session->source, PQsocket(session->connection), EPOLLOUT);
-			break;
-		case PGRES_POLLING_OK:
-			session_prepare(session);
-			break;
-		default:
-			session_lose(session, PQerrorMessage(session->connection));
-	}
+	if (polling == PGRES_POLLING_OK)
+		session_prepare(session);
+	else if (polling == PGRES_POLLING_FAILED)
+		session_lose(session, PQerrorMessage(session->connection));
 }
 
 static void
 session_connect(Session *session)
 {
-	/* The server recognizes these sessions by name; see ipc/member_sessions.c. */
-	const char *keywords[] = {"dbname", "application_name", NULL};
-	const char *values[] = {session->pool->conninfo, ETCD_PROGRAM, NULL};
-
-	session->connection = PQconnectStartParams(keywords, values, 1);
+	session->connection = session_connect_start(session->pool->conninfo);
 	if (session->connection == NULL || PQstatus(session->connection) == CONNECTION_BAD)
 	{
 		session_lose(session, session->connection == NULL ? "out of memory" :

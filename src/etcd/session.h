@@ -19,6 +19,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "etcd/loop.h"
+
 typedef struct SessionPool SessionPool;
 
 /* The statements that each session has prepared. */
@@ -55,6 +57,10 @@ typedef struct Query Query;
 
 /* Connect the sessions of a pool, and have them connect again whenever they are lost. */
 extern SessionPool *session_pool(const char *conninfo, int size);
+
+/* PQconnectStart() and PQconnectPoll(); the latter watches the socket while it is pending. */
+extern PGconn *session_connect_start(const char *conninfo);
+extern PostgresPollingStatusType session_connect_poll(Source *source, PGconn *connection);
 
 /* Say whether any session of the pool is connected. */
 extern bool session_pool_is_connected(const SessionPool *pool);
