@@ -128,7 +128,6 @@ read_report(const uint8_t *response, size_t length)
 	member.cluster_id = header[PB_HEADER_CLUSTER_ID].value;
 	member.member_id = header[PB_HEADER_MEMBER_ID].value;
 	member.raft_term = header[PB_HEADER_RAFT_TERM].value;
-	member.is_ready = report[PB_REPORT_NOT_READY].value == 0;
 	member.is_learner = report[PB_STATUS_IS_LEARNER].value != 0;
 	member.has_space_alarm = has_error(response, length, "alarm:NOSPACE");
 	member.has_corruption_alarm = has_error(response, length, "alarm:CORRUPT");

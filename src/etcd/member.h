@@ -16,7 +16,6 @@ typedef struct MemberStatus
 	bool		is_known;		/* it has responded since the program started */
 	bool		is_serving;		/* clients should use it */
 	bool		has_leader;		/* stays true during a normal election */
-	bool		is_ready;		/* false: it serves, but lacks the grants of some clients */
 	bool		is_learner;
 	bool		has_space_alarm;
 	bool		has_corruption_alarm;

@@ -31,12 +31,11 @@ typedef enum Check
 	CHECK_SERIALIZABLE,
 	CHECK_LINEARIZABLE,
 	CHECK_NON_LEARNER,
-	CHECK_CONFIGURATION,		/* not in etcd */
 	N_CHECKS
 } Check;
 
 static const char *const check_names[N_CHECKS] = {
-	"data_corruption", "serializable_read", "linearizable_read", "non_learner", "configuration"
+	"data_corruption", "serializable_read", "linearizable_read", "non_learner"
 };
 
 static int64_t read_valid_until[N_CHECKS];
@@ -98,8 +97,6 @@ check_error(Check check, Check failed)
 		return member.has_corruption_alarm ? "alarm activated: CORRUPT" : NULL;
 	if (check == CHECK_NON_LEARNER)
 		return member.is_learner ? "not supported for learner" : NULL;
-	if (check == CHECK_CONFIGURATION)
-		return member.is_ready ? NULL : "see store.health()";
 	if (check < failed)
 		return NULL;
 	return check == CHECK_LINEARIZABLE && !member.has_leader ? ERROR_NO_LEADER : ERROR_TIMED_OUT;
@@ -118,8 +115,6 @@ write_health(const Call *call, Check failed, Buffer *text)
 		reason = "RAFT NO LEADER";
 	else if (failed != N_CHECKS)
 		reason = "RANGE ERROR:" ERROR_TIMED_OUT;
-	else if (!member.is_ready && is_wanted(call, CHECK_LINEARIZABLE))
-		reason = "NOT READY: see store.health()";
 	buffer_printf(text, "{\"health\":\"%s\",\"reason\":\"%s\"}", *reason ? "false" : "true", reason);
 	return *reason == '\0';
 }
@@ -235,13 +230,11 @@ probe_grpc(Call *call, const uint8_t *request, size_t length)
 {
 	ProtobufField fields[PB_HEALTH_SERVICE + 1];
 	bool		is_unary = call->method->streaming == STREAMS_NOTHING;
-	uint64_t	status = SERVING;
+	uint64_t	status = call->connection->drain == DRAIN_NONE ? SERVING : NOT_SERVING;
 
 	protobuf_read(request, length, fields, PB_HEALTH_SERVICE + 1);
 	if (fields[PB_HEALTH_SERVICE].length > 0)
 		status = SERVICE_UNKNOWN;
-	else if (call->connection->drain != DRAIN_NONE || (is_unary && !member.is_ready))
-		status = NOT_SERVING;
 	if (is_unary && status == SERVICE_UNKNOWN)
 	{
 		call_end(call, ETCD_NOT_FOUND, "unknown service");
