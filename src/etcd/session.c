@@ -381,19 +381,31 @@ session_flush(Session *session)
 				   left > 0 ? EPOLLIN | EPOLLOUT : EPOLLIN);
 }
 
+/* Look for the extension first: preparing without it would fill the server log with errors. */
+static void
+session_find_extension(Session *session)
+{
+	static const char query[] = "SELECT FROM pg_catalog.pg_extension"
+		" WHERE extname OPERATOR(pg_catalog.=) 'store'";
+	PGconn	   *connection = session->connection;
+
+	session->state = SESSION_PREPARING;
+	session->n_syncs = 1;
+	PQsetnonblocking(connection, 1);
+	PQsetNoticeReceiver(connection, ignore_notice, NULL);
+	if (PQenterPipelineMode(connection) &&
+		PQsendQueryParams(connection, query, 0, NULL, NULL, NULL, NULL, 0) &&
+		PQpipelineSync(connection))
+		session_flush(session);
+	else
+		session_lose(session, PQerrorMessage(connection));
+}
+
 static void
 session_prepare(Session *session)
 {
 	PGconn	   *connection = session->connection;
 
-	session->state = SESSION_PREPARING;
-	PQsetnonblocking(connection, 1);
-	PQsetNoticeReceiver(connection, ignore_notice, NULL);
-	if (!PQenterPipelineMode(connection))
-	{
-		session_lose(session, PQerrorMessage(connection));
-		return;
-	}
 	for (int i = 0; i < COUNT(statements); i++)
 		if (!PQsendPrepare(connection, statements[i].name, statements[i].text, 0, NULL))
 		{
@@ -405,7 +417,7 @@ session_prepare(Session *session)
 		session_lose(session, PQerrorMessage(connection));
 		return;
 	}
-	session->n_syncs = 1;
+	session->n_syncs++;
 	session_flush(session);
 }
 
@@ -438,7 +450,7 @@ session_continue_connecting(Session *session)
 	PostgresPollingStatusType polling = session_connect_poll(&session->source, session->connection);
 
 	if (polling == PGRES_POLLING_OK)
-		session_prepare(session);
+		session_find_extension(session);
 	else if (polling == PGRES_POLLING_FAILED)
 		session_lose(session, PQerrorMessage(session->connection));
 }
@@ -656,7 +668,11 @@ dispatch_queries(void)
 static void
 session_prepared(Session *session, const PGresult *result)
 {
-	if (PQresultStatus(result) == PGRES_PIPELINE_SYNC)
+	if (PQntuples(result) > 0)
+		session_prepare(session);
+	else if (PQresultStatus(result) == PGRES_TUPLES_OK)
+		session_lose(session, "extension \"store\" is not installed");
+	else if (session->n_syncs == 0)
 	{
 		session->state = SESSION_READY;
 		session->retry_ms = FIRST_RETRY_MS;
@@ -664,7 +680,7 @@ session_prepared(Session *session, const PGresult *result)
 			log_line("connected to the member again");
 		has_logged_loss = false;
 	}
-	else if (PQresultStatus(result) != PGRES_COMMAND_OK)
+	else if (PQresultStatus(result) == PGRES_FATAL_ERROR)
 		session_lose(session, PQresultErrorMessage(result));
 }
 

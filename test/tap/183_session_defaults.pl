@@ -53,4 +53,9 @@ is( $leader->safe_psql('postgres', 'SHOW log_parameter_max_length',
 		connstr => $leader->connstr('postgres') . ' user=app application_name=store-etcd'),
 	'-1', 'the application name does not exempt an ordinary role from logging');
 
+my $port = PostgreSQL::Test::Cluster::get_free_port();
+my $empty = StoreCluster->server('empty', conf => "store.etcd_listen = '127.0.0.1:$port'\n");
+$empty->wait_for_log(qr/store-etcd: lost a session/);
+unlike(slurp_file($empty->logfile), qr/ERROR:/, 'waiting for CREATE EXTENSION logs no error');
+
 done_testing();
