@@ -16,6 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "etcd/connection.h"
 #include "etcd/loop.h"
 #include "etcd/service.h"
 
@@ -96,8 +97,8 @@ keep_alive_message(Call *call, const uint8_t *message, size_t length)
 	(*end)->query = session_call(pool, SHARES_LEADER, call->role, call->method->name, message,
 								 length, loop_now() + REQUEST_TIMEOUT_MS, on_renewed, *end);
 
-	/* Take no more requests until the next response. */
-	if (n >= MAX_RENEWALS)
+	/* Take no more requests until the next response.  Only one counts toward memory limits. */
+	if (n >= MAX_RENEWALS || !connection_is_authenticated(call->connection))
 		call->query = (*end)->query;
 }
 

@@ -20,8 +20,8 @@
 #include "etcd/login.h"
 #include "etcd/loop.h"
 #include "etcd/probe.h"
-#include "etcd/token_use.h"
 #include "etcd/snapshot.h"
+#include "etcd/token_use.h"
 #include "etcd/watch.h"
 #include "protocol/protobuf.h"
 
