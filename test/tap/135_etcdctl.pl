@@ -136,7 +136,7 @@ my @tries = (
 	[ 'member remove', 'member remove 2' ],
 	[ 'member promote', 'member promote 2' ],
 	[ 'member update', 'member update 2 --peer-urls=http://127.0.0.1:1' ],
-	[ 'snapshot save', "snapshot save $folder/saved --endpoints=$endpoints[0]" ],
+	[ 'snapshot save', "snapshot save $folder/saved --endpoints=$endpoints[0]", qr/saved at/ ],
 	(map { [ "downgrade $_", "downgrade $_ 3.5" ] } qw(validate enable cancel)),
 	[ 'role add', 'role add reader', qr/Role reader created/ ],
 	[ 'role grant-permission', 'role grant-permission reader read a', qr/Role reader updated/ ],
