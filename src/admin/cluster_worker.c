@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * cluster_worker.c
- *	  The cluster worker, which does unattended what an operator would call.
+ *	  The cluster worker, which joins a declared cluster and runs the member check.
  *
  * The launcher starts it on demand.  It waits for other servers, which the raft
  * worker must not do.  For that reason it also does not lock the extension as the
@@ -15,6 +15,7 @@
 
 #include "access/xact.h"
 #include "admin/join.h"
+#include "admin/member_check.h"
 #include "cluster/standing.h"
 #include "ipc/worker.h"
 #include "storage/ipc.h"
@@ -81,6 +82,12 @@ store_cluster_main(Datum arg)
 		pause_ms = Min(pause_ms + RETRY_STEP_MS, MAX_RETRY_MS);
 		worker_sleep(pause_ms);
 		worker_check();
+	}
+	if (standing_published() == STANDING_JOINED)
+	{
+		worker_begin("checking the members");
+		member_check_run();
+		worker_commit();
 	}
 	proc_exit(0);
 }

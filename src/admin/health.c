@@ -171,7 +171,7 @@ few_connections(const NodeStatus *node)
 }
 
 static Health
-judge(const NodeStatus *node)
+judge_service(const NodeStatus *node)
 {
 	uint64		committed = pg_atomic_read_u64(&progress->commit_index);
 	uint64		applied = pg_atomic_read_u64(&progress->applied_index);
@@ -198,6 +198,21 @@ judge(const NodeStatus *node)
 		return judge_members(node);
 	return (Health) {"OK", psprintf("%s of \"%s\"", status_state_name(node),
 									api_leader_name(node))};
+}
+
+/* Add the findings of the last member check. */
+static Health
+judge(const NodeStatus *node)
+{
+	Health		health = judge_service(node);
+	const char *findings = node->problems[PROBLEM_MEMBER_CHECK];
+
+	if (findings[0] == '\0' || strcmp(health.status, "CRITICAL") == 0)
+		return health;
+	if (node->problems[PROBLEM_GRANTS][0] != '\0')
+		return critical(findings);
+	return warning(strcmp(health.status, "OK") == 0 ? findings :
+				   psprintf("%s; %s", health.message, findings));
 }
 
 /*

@@ -21,6 +21,7 @@
 #include "admin/join.h"
 
 #include "admin/bootstrap.h"
+#include "admin/member_check.h"
 #include "api/row_builder.h"
 #include "common/clock.h"
 #include "common/compat.h"
@@ -70,6 +71,7 @@ store_found(PG_FUNCTION_ARGS)
 				 errdetail("The data directory has belonged to a cluster with other members."),
 				 errhint("Call store.rejoin() with the address of a member, or store.restore_as_new_cluster() to create a new cluster.")));
 	}
+	member_check_forget();
 	log_store_write_state(&state);
 	epoch_begin_at_commit();
 	PG_RETURN_VOID();
@@ -413,6 +415,7 @@ enter(const Admission *admission, const pg_uuid_t *token)
 	PG_TRY();
 	{
 		check_leader_is_reached(admission);
+		member_check_require();
 		join_adopt(request, admission->membership);
 	}
 	PG_CATCH();
@@ -420,7 +423,10 @@ enter(const Admission *admission, const pg_uuid_t *token)
 		ErrorData  *error = take_error(caller);
 
 		if (error->sqlerrcode != ERRCODE_STORE_UNKNOWN)
+		{
+			member_check_forget();
 			withdraw(admission);
+		}
 		ReThrowError(error);
 	}
 	PG_END_TRY();
@@ -489,6 +495,12 @@ join_finish(void)
 	NodeStatus *node = cluster_await_running();
 
 	cluster_await_own_vote(&node->cluster_id, node->node_id);
+	member_check_run();
+	status_read(node);
+	if (node->problems[PROBLEM_GRANTS][0] != '\0')
+		ereport(WARNING,
+				(errmsg("this node has joined, but is not ready: %s", node->problems[PROBLEM_GRANTS]),
+				 errhint("Create the roles and grants that store.check_members() lists.")));
 }
 
 Datum

@@ -109,6 +109,7 @@ standing_tend(const struct raft_update *update, uint64 leader_commit)
 	/* Before the commit releases the extension, so that this cannot leak into a new epoch. */
 	pg_atomic_write_u32(&progress->standing, STANDING_JOINED);
 	worker_commit();
+	status_wake(WORKER_LAUNCHER);
 	ereport(LOG, (errmsg("this node has caught up with its cluster and accepts requests")));
 }
 

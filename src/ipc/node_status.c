@@ -86,6 +86,7 @@ status_reset_progress(void)
 	pg_atomic_write_u32(&progress->version, 0);
 	pg_atomic_write_u32(&progress->divergence, DIVERGENCE_UNKNOWN);
 	pg_atomic_write_u32(&progress->standing, STANDING_UNKNOWN);
+	pg_atomic_write_u64(&progress->check_due_ms, 0);
 	pg_atomic_write_u32(&progress->lost, LOST_NOTHING);
 }
 
@@ -234,17 +235,6 @@ status_set_problem(int which, const char *problem)
 	LWLockAcquire(node_lock, LW_EXCLUSIVE);
 	strlcpy(to, problem, pg_mbcliplen(problem, strlen(problem), size - 1) + 1);
 	LWLockRelease(node_lock);
-}
-
-const char *
-status_not_ready(void)
-{
-	char		reason[sizeof(shared->node.problems[0])];
-
-	LWLockAcquire(node_lock, LW_SHARED);
-	strlcpy(reason, shared->node.problems[PROBLEM_NOT_READY], sizeof(reason));
-	LWLockRelease(node_lock);
-	return reason[0] == '\0' ? NULL : pstrdup(reason);
 }
 
 void

@@ -40,8 +40,9 @@ enum
 	PROBLEM_QUEUE = N_WORKERS,	/* of the notification queue; notify worker */
 	PROBLEM_DISK,				/* raft worker */
 	PROBLEM_DIVERGENCE,			/* members whose state differs; raft worker */
-	PROBLEM_NOT_READY,			/* findings of the member check: critical ones, */
-	PROBLEM_MEMBER_CHECK,		/* and warnings */
+	PROBLEM_MEMBER_CHECK,		/* all findings of admin/member_check.c */
+	PROBLEM_GRANTS,				/* of those, why this member is not ready */
+	PROBLEM_KEY_GRANTS,			/* of those, why it is not ready for etcd clients */
 	N_PROBLEMS
 };
 
@@ -232,6 +233,14 @@ typedef struct SharedProgress
 	pg_atomic_uint32 standing;
 
 	/*
+	 * The member check, by monotonic_ms(): when it runs next, which any process may set
+	 * to 0; and since when it has had findings, and critical ones (0: it has none).
+	 */
+	pg_atomic_uint64 check_due_ms;
+	pg_atomic_uint64 findings_since_ms;
+	pg_atomic_uint64 lacks_grants_since_ms;
+
+	/*
 	 * Has this node lost what it had stored?  A Loss, set by the worker that
 	 * finds it.  The raft worker then takes the node out of service.
 	 */
@@ -340,9 +349,6 @@ extern void status_set_stopped(void);
 
 /* Set a problem; NULL or empty: there is none (any more). */
 extern void status_set_problem(int which, const char *problem);
-
-/* Return why clients should be routed to other members (palloc'd), or NULL. */
-extern const char *status_not_ready(void);
 
 /* Name the members that differ, as of divergence_problem(); the raft worker. */
 extern void status_set_divergence(const char *problem, bool undecided);

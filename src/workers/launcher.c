@@ -32,6 +32,7 @@
 #include "pgstat.h"
 #include "postmaster/bgworker.h"
 #include "postmaster/interrupt.h"
+#include "postmaster/postmaster.h"
 #include "transport/resolver.h"
 #include "ipc/copy_status.h"
 #include "storage/ipc.h"
@@ -127,6 +128,20 @@ start_worker(WorkerEntry *entry)
 	return RegisterDynamicBackgroundWorker(&worker, &entry->handle);
 }
 
+/* Tell whether to run the member check.  A single node without TLS has nothing to check. */
+static bool
+is_check_due(uint64 now)
+{
+	static NodeStatus node;
+
+	if (now < pg_atomic_read_u64(&progress->check_due_ms) ||
+		standing_published() != STANDING_JOINED)
+		return false;
+	status_read(&node);
+	return node.running &&
+		(node.n_members > 1 || EnableSSL || node.problems[PROBLEM_MEMBER_CHECK][0] != '\0');
+}
+
 /* Tell whether there is something to do for this worker, not before *start_at. */
 static bool
 is_needed(WorkerEntry *entry, uint64 now)
@@ -139,7 +154,7 @@ is_needed(WorkerEntry *entry, uint64 now)
 	if (entry->kind == WORKER_ETCD)
 		return store_etcd_listen[0] != '\0';
 	if (entry->kind == WORKER_CLUSTER)
-		return standing_joins_by_itself();
+		return standing_joins_by_itself() || is_check_due(now);
 	if (entry->kind != WORKER_COPY)
 		return true;
 	if (!copy_is_wanted(&request, now,
@@ -246,6 +261,7 @@ store_launcher_main(Datum arg)
 		{
 			ConfigReloadPending = false;
 			ProcessConfigFile(PGC_SIGHUP);
+			pg_atomic_write_u64(&progress->check_due_ms, 0);
 		}
 
 		if (all_running() || database_exists())

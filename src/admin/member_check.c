@@ -1,0 +1,206 @@
+/*-------------------------------------------------------------------------
+ *
+ * member_check.c
+ *	  Find what will break next, for store.health().
+ *
+ * Roles, grants, settings and certificates belong to each server, and a fault in
+ * them shows only at the next failover or reconnect.  The check opens a new
+ * connection to every member, which tests the peer credentials, and fetches its
+ * store.member_config.  store_internal.compare_members() has the rules.
+ *
+ * store.health() must not wait for the network, so it reports the findings of the
+ * last run, which the cluster worker keeps in shared memory.
+ *
+ * Copyright (c) 2026, store contributors
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "admin/member_check.h"
+
+#include "admin/bootstrap.h"
+#include "api/api.h"
+#include "catalog/pg_extension.h"
+#include "catalog/pg_type.h"
+#include "cluster/marker.h"
+#include "commands/extension.h"
+#include "common/clock.h"
+#include "common/compat.h"
+#include "common/release.h"
+#include "executor/spi.h"
+#include "storage/lmgr.h"
+#include "utils/builtins.h"
+#include "utils/guc.h"
+#include "utils/json.h"
+
+STORE_FUNCTION(store_ask_members);
+
+/* Time between runs.  With findings it grows from MIN to MAX, as most are short-lived. */
+#define HEALTHY_INTERVAL_MS	30000
+#define MIN_INTERVAL_MS		1000
+#define MAX_INTERVAL_MS		10000
+
+/* Grants change on one member after the other, so an established member may lag this long. */
+#define GRACE_MS			10000
+
+#define PEER_QUERY \
+	"SELECT (SELECT ready FROM store_internal.raft_probe()), jsonb_agg(c)" \
+	" FROM store.member_config AS c"
+
+/* The messages for each problem slot, and whether all members were compared. */
+#define FINDINGS_QUERY \
+	"SELECT string_agg(message, '; ') FILTER (WHERE status = 'CRITICAL' AND kind = 'key grant')," \
+	" string_agg(message, '; ') FILTER (WHERE status = 'CRITICAL')," \
+	" string_agg(message, '; '), min(member) FILTER (WHERE kind = 'connection')" \
+	" FROM store_internal.compare_members($1)"
+
+static void
+append_peer(StringInfo json, const Member *member)
+{
+	ErrorData  *error = NULL;
+	PeerRows   *rows = bootstrap_ask(member->conninfo, PEER_QUERY, &error);
+
+	if (error == NULL)
+		appendStringInfo(json, ", \"ready\": \"%c\", \"config\": %s",
+						 peer_text(rows, 0)[0], peer_text(rows, 1));
+	else if (error->sqlerrcode != ERRCODE_UNDEFINED_TABLE)	/* not upgraded yet */
+	{
+		appendStringInfoString(json, ", \"error\": ");
+		escape_json(json, bootstrap_describe(error));
+	}
+}
+
+/* Return the argument of store_internal.compare_members(). */
+static Datum
+ask_members(void)
+{
+	NodeStatus *node = status_copy();
+	StringInfoData json;
+
+	initStringInfo(&json);
+	appendStringInfo(&json, "[{\"id\": " UINT64_FORMAT ", \"self\": true, \"new\": %s, \"member\": ",
+					 node->node_id, marker_is_set(MARKER_NEW_MEMBER) ? "true" : "false");
+	escape_json(&json, node->name);
+	for (uint32 i = 0; i < node->n_members && !node->detached && !node->removed; i++)
+	{
+		const Member *member = &node->members[i].member;
+
+		if (member->id == node->node_id)
+			continue;
+		appendStringInfo(&json, "}, {\"id\": " UINT64_FORMAT ", \"self\": false, \"member\": ",
+						 member->id);
+		escape_json(&json, member->name);
+		append_peer(&json, member);
+	}
+	appendStringInfoString(&json, "}]");
+	return DirectFunctionCall1(jsonb_in, CStringGetDatum(json.data));
+}
+
+Datum
+store_ask_members(PG_FUNCTION_ARGS)
+{
+	return ask_members();
+}
+
+static void
+publish(const char *key_grants, const char *grants, const char *all)
+{
+	status_set_problem(PROBLEM_KEY_GRANTS, key_grants);
+	status_set_problem(PROBLEM_GRANTS, grants);
+	status_set_problem(PROBLEM_MEMBER_CHECK, all);
+}
+
+void
+member_check_require(void)
+{
+	const char *reason = "the grants of this new member have not been checked yet";
+
+	if (release_installed() < RELEASE_0_2)
+		return;
+	marker_set(MARKER_NEW_MEMBER, true);
+	publish(reason, reason, reason);
+}
+
+void
+member_check_forget(void)
+{
+	marker_set(MARKER_NEW_MEMBER, false);
+	publish(NULL, NULL, NULL);
+}
+
+/* Return for how long a condition has held in consecutive runs. */
+static uint64
+duration_ms(pg_atomic_uint64 *since_ms, bool holds)
+{
+	uint64		now = monotonic_ms();
+	uint64		since = pg_atomic_read_u64(since_ms);
+
+	if (!holds || since == 0)
+	{
+		pg_atomic_write_u64(since_ms, holds ? now : 0);
+		return 0;
+	}
+	return now - since;
+}
+
+static char *
+result_column(int number)
+{
+	return SPI_getvalue(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, number);
+}
+
+/* Publish the result of FINDINGS_QUERY.  Returns the time until the next run. */
+static uint64
+publish_findings(void)
+{
+	const char *grants = result_column(2);
+	const char *all = result_column(3);
+	uint64		lacking_ms = duration_ms(&progress->lacks_grants_since_ms, grants != NULL);
+	uint64		findings_ms = duration_ms(&progress->findings_since_ms, all != NULL);
+
+	if (lacking_ms >= GRACE_MS || marker_is_set(MARKER_NEW_MEMBER))
+		publish(result_column(1), grants, all);
+	else
+		publish(NULL, NULL, all);
+	if (grants == NULL && result_column(4) == NULL)
+		marker_set(MARKER_NEW_MEMBER, false);
+
+	if (all == NULL)
+		return HEALTHY_INTERVAL_MS;
+	return Min(MIN_INTERVAL_MS + (grants != NULL ? lacking_ms : findings_ms) / 2, MAX_INTERVAL_MS);
+}
+
+void
+member_check_run(void)
+{
+	uint64		epoch = pg_atomic_read_u64(&progress->epoch);
+	uint64		due = monotonic_ms() + MAX_INTERVAL_MS;
+	Oid			type = JSONBOID;
+	Oid			extension;
+	Datum		members;
+	int			level;
+
+	/* This is when to try again after an error. */
+	pg_atomic_write_u64(&progress->check_due_ms, due);
+	if (release_installed() < RELEASE_0_2)
+		return;
+	members = ask_members();
+
+	level = api_open_queries();
+	(void) api_limit_locks();
+	(void) set_config_option("search_path", "pg_catalog, pg_temp", PGC_USERSET, PGC_S_SESSION,
+							 GUC_ACTION_SAVE, true, 0, false);
+	extension = get_extension_oid("store", true);
+	if (OidIsValid(extension))
+		LockDatabaseObject(ExtensionRelationId, extension, 0, AccessShareLock);
+	if (OidIsValid(extension) && epoch == pg_atomic_read_u64(&progress->epoch))
+	{
+		if (SPI_execute_with_args(FINDINGS_QUERY, 1, &type, &members, NULL, false, 0) !=
+			SPI_OK_SELECT)
+			elog(ERROR, "could not compare the members");
+
+		/* A reload during this run has asked for another one; keep that. */
+		(void) pg_atomic_compare_exchange_u64(&progress->check_due_ms, &due,
+											  monotonic_ms() + publish_findings());
+	}
+	api_close_queries(level);
+}

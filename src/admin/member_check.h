@@ -1,0 +1,24 @@
+/*-------------------------------------------------------------------------
+ *
+ * member_check.h
+ *	  Find what will break next, for store.health().
+ *
+ * Copyright (c) 2026, store contributors
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef STORE_MEMBER_CHECK_H
+#define STORE_MEMBER_CHECK_H
+
+#include "common/store.h"
+
+/* This node is about to join: it is not ready until its grants have been compared. */
+extern void member_check_require(void);
+
+/* Drop that requirement and all findings. */
+extern void member_check_forget(void);
+
+/* Run the check, publish the findings and schedule the next run.  Needs a transaction. */
+extern void member_check_run(void);
+
+#endif							/* STORE_MEMBER_CHECK_H */
