@@ -57,7 +57,7 @@ warn_member(void)
 		ereport(WARNING,
 				(errmsg("this node is still a member of its cluster"),
 				 errdetail("The others count it as a member that is down."),
-				 errhint("Next time, call store.leave() first. Now, call store.remove_member('%s') on another member.",
+				 errhint("Call store.remove_member('%s') on another member, or create the extension again and call store.rejoin().",
 						 node->name)));
 	pfree(node);
 }

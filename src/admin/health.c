@@ -122,12 +122,12 @@ judge_members(const NodeStatus *node)
 	 * they never do, it steps down, and then no leader is known.
 	 */
 	if (n_silent > (n_voters - 1) / 2 && n_unheard > 0)
-		return warning(psprintf("just elected; not heard from yet: %s", silent.data));
+		return warning(psprintf("newly elected; no response yet from %s", silent.data));
 	if (n_silent > (n_voters - 1) / 2)
-		return critical(psprintf("no majority answers: of %u voters not %s",
+		return critical(psprintf("no quorum of the %u voters: no response from %s",
 								 n_voters, silent.data));
 	if (silent.len > 0)
-		return warning(psprintf("%s not heard from; writes stop when %u more of %u voters fail",
+		return warning(psprintf("%s not responding; writes stop when %u more of %u voters fail",
 								silent.data, (n_voters - 1) / 2 - n_silent + 1, n_voters));
 	if (full.len > 0)
 		return warning(psprintf("short of disk space: %s", full.data));

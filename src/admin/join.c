@@ -99,7 +99,7 @@ server_identity_of(const char *conninfo)
 	if (rows->n_rows != 1 || peer_value(rows, 0) == NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_PROTOCOL_VIOLATION),
-				 errmsg("the server at \"%s\" did not say which cluster it belongs to",
+				 errmsg("the server at \"%s\" did not return a cluster ID",
 						conninfo)));
 	return peer_value(rows, 0);
 }
@@ -111,7 +111,7 @@ check_reachable(const char *conninfo, const char *identity)
 	if (strcmp(server_identity_of(conninfo), identity) != 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-				 errmsg("\"%s\" is the address of another node than the one that wants to join",
+				 errmsg("\"%s\" is not the address of the joining node",
 						conninfo),
 				 errhint("Set store.advertise of the joining node to an address under which the members reach it.")));
 }
@@ -182,7 +182,7 @@ store_raft_admit(PG_FUNCTION_ARGS)
 	if (understands < 1 || understands > PG_UINT8_MAX)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-				 errmsg("version of the protocol is out of range")));
+				 errmsg("protocol version is out of range")));
 
 	status_read(node);
 	if (node->state == RAFT_LEADER && node->running)
@@ -194,7 +194,7 @@ store_raft_admit(PG_FUNCTION_ARGS)
 		if (found == NULL)
 			ereport(ERROR,
 					(errcode(ERRCODE_STORE_UNAVAILABLE),
-					 errmsg("this node is not the leader any more"),
+					 errmsg("this node is no longer the leader"),
 					 errhint("Call store.join() again.")));
 	}
 
@@ -332,7 +332,7 @@ check_leader_is_reached(const Admission *admission)
 	if (problem != NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_SQLCLIENT_UNABLE_TO_ESTABLISH_SQLCONNECTION),
-				 errmsg("cannot join: this node does not reach the leader at \"%s\", where the members reach it",
+				 errmsg("cannot join: could not reach the leader at its advertised address \"%s\"",
 						admission->leader),
 				 errdetail_internal("%s", problem),
 				 errhint("Correct store.advertise of the leader, or store.peer_options of this node.")));
@@ -395,7 +395,7 @@ withdraw(const Admission *admission)
 		ErrorData  *error = take_error(caller);
 
 		ereport(WARNING,
-				(errmsg("the cluster goes on counting this node as a learner"),
+				(errmsg("could not withdraw this node from the cluster, where it remains a learner"),
 				 errdetail_internal("%s", error->message),
 				 errhint("Call store.join() again, or store.remove_member('%s') on a member.",
 						 settings_node_name())));
@@ -448,7 +448,7 @@ check_may_join(const char *conninfo, const NodeStatus *node, bool same_cluster)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("cannot join: this node is already a member of another cluster"),
-				 errhint("Call store.leave(), then drop and create the extension on this node.")));
+				 errhint("Call store.leave(), and then store.rejoin() with the address of the new cluster.")));
 	if (pg_atomic_read_u64(&progress->last_event) != 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

@@ -135,8 +135,8 @@ look_at(const char *name, Reply *reply)
 		later(reply, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 			  psprintf("member \"%s\" cannot be reached", name),
 			  member->connection.last_error[0] ? pstrdup(member->connection.last_error) :
-			  "The leader hears nothing from it.",
-			  "It becomes a voter by itself once it is there and has caught up.");
+			  "It does not respond to the leader.",
+			  "It is promoted automatically once it is reachable and has caught up.");
 	else
 	{
 		reply->copying = member->copying;
@@ -144,7 +144,7 @@ look_at(const char *name, Reply *reply)
 			  psprintf("member \"%s\" has not caught up", name),
 			  psprintf("It has " INT64_FORMAT " of " INT64_FORMAT " entries of the log, and makes no progress.",
 					   reply->held, reply->total),
-			  "It becomes a voter by itself once it has caught up.");
+			  "It is promoted automatically once it has caught up.");
 	}
 	pfree(node);
 }
@@ -307,14 +307,14 @@ ask_peer(MemberStatus *leader, const char *verb, const char *name, Reply *reply)
 	if (rows == NULL)
 	{
 		later(reply, ERRCODE_CONNECTION_FAILURE,
-			  psprintf("no answer from the leader \"%s\"", leader->member.name), problem, NULL);
+			  psprintf("no response from leader \"%s\"", leader->member.name), problem, NULL);
 		return;
 	}
 	state = peer_value(rows, 1);
 	if (strcmp(peer_text(rows, 0), "t") == 0)
 		reply->done = true;
 	else if (state == NULL || strlen(state) != 5)
-		later(reply, ERRCODE_PROTOCOL_VIOLATION, "the leader's answer is malformed", NULL, NULL);
+		later(reply, ERRCODE_PROTOCOL_VIOLATION, "malformed response from the leader", NULL, NULL);
 	else
 		later(reply, MAKE_SQLSTATE(state[0], state[1], state[2], state[3], state[4]),
 			  peer_text(rows, 2), peer_value(rows, 3), peer_value(rows, 4));
@@ -436,7 +436,7 @@ keep_vigil(Vigil *vigil, int64 extra)
 		ereport(NOTICE,
 				(errmsg("waiting for \"%s\" to catch up: " INT64_FORMAT " of " INT64_FORMAT " entries%s",
 						vigil->name, reply.held, reply.total,
-						reply.copying ? ", fetching a copy" : "")));
+						reply.copying ? ", receiving a Raft snapshot" : "")));
 	}
 	if (now >= cluster_patience_from(vigil->last_progress))
 		raise_reply(&reply);
@@ -480,7 +480,7 @@ cluster_await_own_vote(const pg_uuid_t *cluster_id, uint64 node_id)
 		else if (monotonic_ms() >= cluster_patience_from(vigil.last_progress))
 			ereport(ERROR,
 					(errcode(ERRCODE_STORE_UNAVAILABLE),
-					 errmsg("this node was admitted, and does not hear from the cluster"),
+					 errmsg("this node was admitted, but receives no messages from the cluster"),
 					 errhint("Call store.join() again; see store.status and the server log.")));
 		cluster_pause();
 	}
@@ -508,7 +508,7 @@ await_own_removal(void)
 		if (monotonic_ms() >= deadline)
 		{
 			ereport(NOTICE,
-					(errmsg("this node was removed, and has not heard of it from the members yet")));
+					(errmsg("this node was removed, but has not received the confirmation yet")));
 			return;
 		}
 		cluster_pause();
@@ -540,7 +540,7 @@ store_leave(PG_FUNCTION_ARGS)
 	policy_check_admin("store.leave()");
 	if (status_is_removed())
 	{
-		ereport(NOTICE, (errmsg("this node has left its cluster already")));
+		ereport(NOTICE, (errmsg("this node has already left its cluster")));
 		PG_RETURN_VOID();
 	}
 	api_check_write("store.leave()");

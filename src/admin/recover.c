@@ -77,8 +77,8 @@ store_keep_identity(PG_FUNCTION_ARGS)
 	api_check_write("store.keep_identity()");
 	(void) recover_decide(RECOVER_KEEP_IDENTITY, NULL);
 	ereport(WARNING,
-			(errmsg("this node goes on under its identity"),
-			 errdetail("If another copy of it runs, or if this one is not the newest, what was acknowledged may be lost.")));
+			(errmsg("this node resumes with its previous identity"),
+			 errdetail("Acknowledged writes might be lost if another copy of it is running, or if this copy is outdated.")));
 	wait_until_attached();
 	PG_RETURN_VOID();
 }
@@ -89,12 +89,12 @@ new_cluster(RecoverVerb verb, const pg_uuid_t *cluster_id)
 	Answer		answer = recover_decide(verb, cluster_id);
 
 	ereport(WARNING,
-			(errmsg("this node is a cluster of its own now"),
-			 errdetail("Writes that its former cluster acknowledged and that had not reached this node are not in it."),
-			 errhint("Former members must not serve clients any more. They can join this cluster once their extension is dropped and created anew.")));
+			(errmsg("this node is now the only member of a new cluster"),
+			 errdetail("Writes that its former cluster acknowledged and that had not reached this node are lost."),
+			 errhint("Keep clients away from the former members, and call store.rejoin() on each with the address of this node.")));
 	if (answer.data != NULL)
 		ereport(WARNING,
-				(errmsg("not all that this node had could be kept"),
+				(errmsg("could not recover all data on this node"),
 				 errdetail_internal("%s", answer.data)));
 	wait_until_attached();
 	PG_RETURN_INT64((int64) answer.index);
@@ -181,7 +181,7 @@ store_recover_without_quorum(PG_FUNCTION_ARGS)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("argument \"cluster_id\" must not be null"),
-				 errhint("Pass cluster_id of store.status: it says which cluster is given up.")));
+				 errhint("Pass cluster_id of store.status to confirm which cluster is abandoned.")));
 	api_check_write("store.recover_without_quorum()");
 	return new_cluster(RECOVER_WITHOUT_QUORUM, PG_GETARG_UUID_P(0));
 }

@@ -87,7 +87,7 @@ api_stall(const NodeStatus *node)
 
 	if (node->running && now > due &&
 		now - due > 2 * Max(store_election_timeout, store_heartbeat_interval))
-		return psprintf("the raft worker has not moved for " UINT64_FORMAT " s", (now - due) / 1000);
+		return psprintf("the raft worker has made no progress for " UINT64_FORMAT " s", (now - due) / 1000);
 	if (unapplied != 0 && now > unapplied && now - unapplied > API_MAX_LAG_MS)
 		return psprintf("committed entries have been waiting to be applied for " UINT64_FORMAT " s",
 						(now - unapplied) / 1000);
@@ -133,7 +133,7 @@ api_problem(const NodeStatus *node)
 		node->problems[WORKER_COPY],
 		node->problems[PROBLEM_DIVERGENCE],
 		node->problems[WORKER_ETCD],
-		endpoint_is_missing() ? "clients of etcd are not served: store-etcd does not report; see the server log" : "",
+		endpoint_is_missing() ? "etcd clients are not served: store-etcd is not responding; see the server log" : "",
 		endpoint_refusal(),
 		release_problem(),
 		index_problem()

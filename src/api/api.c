@@ -122,8 +122,8 @@ check_place(const char *function)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("cannot call %s: this node was removed from its cluster", function),
-				 errdetail("It has what the cluster had when it was removed."),
-				 errhint("Use a member; or read here what was with store.read_consistency set to local. To enter again, drop and create the extension and call store.join().")));
+				 errdetail("Its data has not been updated since."),
+				 errhint("Use a member, or set store.read_consistency to local to read stale data. Call store.rejoin() to join again.")));
 }
 
 void
@@ -133,7 +133,7 @@ api_check_member(const char *function)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("cannot call %s on a standby", function),
-				 errdetail("A physical standby is no member of the cluster; only its primary is."),
+				 errdetail("A physical standby is not a member of the cluster; only its primary is."),
 				 errhint("Call it on any member.")));
 	check_place(function);
 	check_own_locks(function);
@@ -213,8 +213,8 @@ api_check_serving(void)
 		ereport(ERROR,
 				(errcode(ERRCODE_STORE_UNAVAILABLE),
 				 errmsg("this node has stopped serving, because its state differs from that of the other members"),
-				 errdetail("Nothing was written, and what this node has may be wrong."),
-				 errhint("Use another member. To mend this one, remove it from the cluster, drop and create the extension here, and call store.join().")));
+				 errdetail("Nothing was written. The data on this node might be corrupt."),
+				 errhint("Use another member. Call store.rejoin() to rebuild this one.")));
 }
 
 /* Say why there is no read index. */
@@ -230,7 +230,7 @@ raise_no_index(void)
 	ereport(ERROR,
 			(errcode(ERRCODE_STORE_UNAVAILABLE),
 			 errmsg("cannot read linearizably: %s", node->problems[WORKER_RAFT]),
-			 errhint("See store.status and the server log for what to do. Reads with store.read_consistency = local see the state of old.")));
+			 errhint("See store.status and the server log; store.rejoin() rebuilds this member. Set store.read_consistency to local to read its stale data.")));
 }
 
 uint64
@@ -291,7 +291,7 @@ api_begin_read(void)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("cannot read linearizably on a standby"),
-				 errdetail("A physical standby is no member of the cluster; only its primary is."),
+				 errdetail("A physical standby is not a member of the cluster; only its primary is."),
 				 errhint("Set store.read_consistency to local, or read on a member.")));
 	check_place("a linearizable read");
 	check_own_locks("a linearizable read");

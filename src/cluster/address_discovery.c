@@ -192,7 +192,7 @@ discovery_problem(void)
 {
 	if (discovery.n_rounds <= PATIENT_ROUNDS)
 		return NULL;
-	return psprintf("the members do not reach this node at \"%s\" (store.advertise), and go on using its former address",
+	return psprintf("the members cannot reach this node at \"%s\" (store.advertise) and still use its former address",
 					discovery.address);
 }
 

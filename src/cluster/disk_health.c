@@ -162,8 +162,8 @@ check_own_disks(void)
 		handed_over_ms = 0;
 	if (low != was_low)
 		ereport(LOG,
-				(low ? errmsg("this node is short of disk space, and takes no more writes but deletes") :
-				 errmsg("this node has disk space again, and takes writes"),
+				(low ? errmsg("this node is short of disk space and accepts only deletes") :
+				 errmsg("this node has disk space again and accepts writes"),
 				 errdetail("In the file system of %s " UINT64_FORMAT " MB are free; store.min_free_space is %d MB.",
 						   stats_disk_place_name(fullest.place), fullest.n_free / (1024 * 1024),
 						   store_min_free_space)));
@@ -233,8 +233,8 @@ publish_verdict(SpaceVerdict verdict)
 {
 	static const char *const problems[] = {
 		[SPACE_ENOUGH] = "",
-		[SPACE_LOW] = "this node is short of disk space, and takes no more writes but deletes: see store.stat_disk",
-		[SPACE_CLOSED] = "too few members have disk space, so the cluster takes no more writes but deletes: see store.stat_disk on each"
+		[SPACE_LOW] = "this node is short of disk space and accepts only deletes: see store.stat_disk",
+		[SPACE_CLOSED] = "too few members have disk space, so the cluster accepts only deletes: see store.stat_disk on each"
 	};
 
 	static int	published = -1;

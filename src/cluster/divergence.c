@@ -303,6 +303,6 @@ divergence_problem(bool *undecided)
 						 notes->differs_at);
 	}
 	if (*undecided)
-		appendStringInfoString(&text, "; no majority says who is right: see store.verify()");
+		appendStringInfoString(&text, "; no majority agrees on one state: see store.verify()");
 	return text.len > 0 ? text.data : NULL;
 }

@@ -205,11 +205,11 @@ describe_loss(const FormerMember *former, uint64 applied)
 	if (former->damage == NULL && applied >= former->last_index)
 		return NULL;
 	if (applied == 0)
-		return psprintf("Its resources are those of an index that is not known. Reason: %s.", damage);
+		return psprintf("The data was recovered up to an unknown index. Reason: %s.", damage);
 	if (applied >= former->last_index)
-		return psprintf("Its resources are those of index " UINT64_FORMAT ", and what came after that is lost. Reason: %s.",
+		return psprintf("The data was recovered up to index " UINT64_FORMAT "; any later entries are lost. Reason: %s.",
 						applied, damage);
-	return psprintf("Its resources are those of index " UINT64_FORMAT "; entries up to " UINT64_FORMAT " or more are lost. Reason: %s.",
+	return psprintf("The data was recovered up to index " UINT64_FORMAT "; entries up to " UINT64_FORMAT " or more are lost. Reason: %s.",
 					applied, former->last_index, damage);
 }
 
@@ -237,8 +237,8 @@ found_cluster(const FormerMember *former, uint64 applied)
 	if (problem != NULL)
 	{
 		request_refuse(&founding.request, ERRCODE_DATA_CORRUPTED,
-					   "the resources of this node cannot be read", problem,
-					   "Mend the table, or export what can be read, drop the extension and import it.");
+					   "could not read the resources on this node", problem,
+					   "Repair the table, or export the readable resources and import them into a new cluster.");
 		return;
 	}
 
@@ -248,7 +248,7 @@ found_cluster(const FormerMember *former, uint64 applied)
 														UUIDPGetDatum(&former->state.cluster_id))),
 					DatumGetCString(DirectFunctionCall1(uuid_out,
 														UUIDPGetDatum(&next->cluster_id)))),
-			 errdetail("The log ended at entry " UINT64_FORMAT " and was applied up to " UINT64_FORMAT "; revisions go on after "
+			 errdetail("The log ended at entry " UINT64_FORMAT " and was applied up to " UINT64_FORMAT "; revisions continue after "
 					   UINT64_FORMAT ".",
 					   former->last_index, applied, next->base_index)));
 	answer.index = next->base_index;
@@ -276,7 +276,7 @@ founding_begin(const QueuedRecord *record)
 	if (founding.asked && request_is_waiting(&founding.request))
 	{
 		request_refuse(&record->request, ERRCODE_OBJECT_IN_USE,
-					   "a new cluster is being founded already", NULL, NULL);
+					   "a new cluster is already being created", NULL, NULL);
 		return;
 	}
 	founding.asked = true;

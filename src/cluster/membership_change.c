@@ -100,8 +100,8 @@ admit_again(const QueuedRecord *record, const struct raft *node, const Member *m
 		return answer_done(record);
 	return request_refuse(&record->request, ERRCODE_DUPLICATE_OBJECT,
 						  psprintf("the cluster already has a member named \"%s\"", request->name),
-						  psprintf("It is reached at \"%s\".", member->conninfo),
-						  psprintf("If that was this node in an earlier life, call store.remove_member('%s') on a member; otherwise set store.node_name of the joining node to another name.",
+						  psprintf("Its address is \"%s\".", member->conninfo),
+						  psprintf("To replace it, use store.rejoin(), or call store.remove_member('%s') on a member first. Otherwise, change store.node_name on the joining node.",
 								   request->name));
 }
 
@@ -119,7 +119,7 @@ begin_admission(const QueuedRecord *record, const struct raft *node,
 		return false;
 	if (update->state != RAFT_LEADER)
 		return request_refuse(&record->request, ERRCODE_STORE_UNAVAILABLE, "this node is not the leader",
-							  NULL, "Try again: the node that joins finds the leader by itself.");
+							  NULL, "Try again.");
 	if (request->understands < next.version)
 		return request_refuse(&record->request, ERRCODE_FEATURE_NOT_SUPPORTED,
 							  psprintf("the cluster uses version %d of the protocol, and the joining node understands versions up to %d",
@@ -244,9 +244,9 @@ begin_remove(const QueuedRecord *record, const struct raft *node,
 	if (member->role == RAFT_VOTER &&
 		!rest_has_quorum(node, member->id, update->leader, request->since_ms, &missing))
 		return request_put_off(&record->request, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
-							   psprintf("removing \"%s\" would leave the cluster without a majority", name),
-							   psprintf("Not to be reached: %s.", missing.data),
-							   "Start these members first, or remove those that are gone for good.");
+							   psprintf("removing \"%s\" would leave the cluster without a quorum", name),
+							   psprintf("Unreachable voters: %s.", missing.data),
+							   "Start these members first, or remove those that have failed permanently.");
 	if (member->id == update->leader)
 	{
 		event->type = RAFT_TRANSFER_REQUESTED;
@@ -319,17 +319,17 @@ transfer_stepped(const QueuedRecord *record, const struct raft_event *event,
 	Member	   *target = membership_find(configuration_current(), event->u.peer.peer);
 
 	if (status == RAFT_OK || status == RAFT_IN_PROGRESS)
-		request_put_off(&record->request, ERRCODE_STORE_UNAVAILABLE, "leadership is being handed over",
+		request_put_off(&record->request, ERRCODE_STORE_UNAVAILABLE, "a leadership transfer is in progress",
 						"No other voter has taken it over yet.", "Try again.");
 	else if (target != NULL)
 		request_put_off(&record->request, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 						psprintf("member \"%s\" cannot take over leadership now", target->name),
-						"The leader does not hear from it, or it is still being copied to.",
+						"It is unreachable, or is receiving a Raft snapshot.",
 						"See store.members on the leader.");
 	else
 		request_put_off(&record->request, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 						"no other voter can take over leadership now",
-						"The leader hears from no other voter, or they are still being copied to.",
+						"All other voters are unreachable, or are receiving a Raft snapshot.",
 						"See store.members on the leader.");
 }
 
@@ -345,7 +345,7 @@ change_stepped(const QueuedRecord *record, enum raft_status status)
 		case RAFT_NOT_READY:
 		case RAFT_BUSY:
 			request_put_off(&record->request, ERRCODE_OBJECT_IN_USE,
-							"another change of the membership is in progress", NULL,
+							"another membership change is in progress", NULL,
 							"Try again.");
 			break;
 		default:
@@ -371,8 +371,8 @@ membership_change_tend(const struct raft_update *update)
 	if (proposed.sequence == 0 || update->state == RAFT_LEADER)
 		return;
 	request_put_off(&proposed, ERRCODE_STORE_UNAVAILABLE,
-					"the leader lost its office while it changed the membership",
-					"Whether the change happens is seen when there is another leader.",
+					"leadership was lost during the membership change",
+					"The outcome is unknown until a new leader is elected.",
 					"Try again.");
 	proposed.sequence = 0;
 }

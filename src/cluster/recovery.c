@@ -33,13 +33,13 @@
 #define DAMAGE_LOOK_MS	60000
 
 #define VERBS_HINT \
-	"If this is the only and the newest copy of the member, call store.keep_identity()." \
-	" To go on from this state in a cluster of its own, call store.restore_as_new_cluster()." \
-	" Otherwise drop the extension, remove the member from its cluster, and join anew."
+	"If this is the only and latest copy of the member, call store.keep_identity()." \
+	" To create a new cluster from its data, call store.restore_as_new_cluster()." \
+	" Otherwise, call store.rejoin() to rebuild it."
 
 #define SHUT_OUT_HINT \
-	"Drop the extension, remove the member from its cluster, and join anew;" \
-	" or call store.restore_as_new_cluster() to go on from this state in a cluster of its own."
+	"Call store.rejoin() to rebuild this member," \
+	" or store.restore_as_new_cluster() to create a new cluster from its data."
 
 /* What raft_state says of a member that was removed, in place of a reason. */
 #define REMOVED_MARK	"it was removed from its cluster"
@@ -139,14 +139,14 @@ keep_identity(const QueuedRecord *record)
 	if (detached.former.damage != NULL)
 	{
 		request_refuse(&record->request, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
-					   "cannot keep the identity of a member whose log is damaged",
+					   "cannot keep the identity of a member whose Raft log is corrupt",
 					   psprintf("Reason: %s.", detached.reason), SHUT_OUT_HINT);
 		return;
 	}
 	if (is_shut_out(state))
 	{
 		request_refuse(&record->request, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
-					   "cannot keep the identity of a member that the others have shut out",
+					   "cannot keep the identity of a fenced member",
 					   psprintf("Reason: %s.", detached.reason), SHUT_OUT_HINT);
 		return;
 	}
@@ -157,7 +157,7 @@ keep_identity(const QueuedRecord *record)
 	server_identity_here(&here);
 	log_store_save_start(&here, server_identity_next_start(state->start), state->shut_out);
 	worker_commit();
-	ereport(LOG, (errmsg("this node keeps its identity, by an operator's order")));
+	ereport(LOG, (errmsg("keeping the identity of this node at the administrator's request")));
 	request_answer(&record->request, &answer);
 	proc_exit(1);
 }
@@ -169,8 +169,8 @@ is_cluster(const QueuedRecord *record, const pg_uuid_t *cluster_id, const RaftSt
 	if (memcmp(cluster_id, &state->cluster_id, sizeof(pg_uuid_t)) == 0)
 		return true;
 	request_refuse(&record->request, ERRCODE_INVALID_PARAMETER_VALUE,
-				   "that is not the id of this node's cluster",
-				   "The id says which cluster is given up.",
+				   "cluster ID does not match the cluster of this node",
+				   "The ID confirms which cluster is abandoned.",
 				   "Pass cluster_id of store.status.");
 	return false;
 }
@@ -188,7 +188,7 @@ give_up_cluster(const QueuedRecord *record, const pg_uuid_t *cluster_id)
 		request_refuse(&record->request, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 					   "cannot recover from a detached node",
 					   psprintf("Reason: %s.", detached.reason),
-					   "Take a survivor whose state is its own, or call store.restore_as_new_cluster().");
+					   "Use a surviving member that is not detached, or call store.restore_as_new_cluster().");
 	else if (state->node_id != 0 && !is_cluster(record, cluster_id, state))
 		return;
 	else
@@ -250,7 +250,7 @@ serve_detached(const QueuedRecord *record)
 				request_refuse(&record->request, ERRCODE_STORE_UNAVAILABLE,
 							   "this node is detached from its cluster",
 							   psprintf("Nothing was written. Reason: %s.", detached.reason),
-							   "See store.status and the server log for what to do. Reads with store.read_consistency = local see the state of old.");
+							   "See store.status and the server log; store.rejoin() rebuilds this member. Set store.read_consistency to local to read its stale data.");
 			break;
 	}
 }
@@ -355,8 +355,8 @@ recovery_run_detached(const char *reason, const char *damage)
 	if (detached.membership.n_members > 1)
 		marker_set(MARKER_MEMBER, true);
 	ereport(WARNING,
-			(errmsg("this node does not take part in its cluster: %s", detached.reason),
-			 errdetail("Votes and acknowledgements of a member that lacks or forgot something could lose what was acknowledged."),
+			(errmsg("this node is detached from its cluster: %s", detached.reason),
+			 errdetail("A member with outdated or missing data could cause the loss of acknowledged writes."),
 			 errhint("%s", former->damage != NULL || is_shut_out(&former->state) ?
 					 SHUT_OUT_HINT : VERBS_HINT)));
 	serve_until_decided();
@@ -408,7 +408,7 @@ recovery_shut_out(uint64 by)
 		reason[pg_mbcliplen(reason, length, sizeof(reason) - 1)] = '\0';
 
 	save_reason("noting that this member is shut out", reason);
-	ereport(LOG, (errmsg("this node is shut out of its cluster: %s", reason)));
+	ereport(LOG, (errmsg("this node was fenced by its cluster: %s", reason)));
 	proc_exit(1);
 }
 
@@ -444,8 +444,8 @@ recovery_note_divergence(uint64 index)
 			(errcode(ERRCODE_DATA_CORRUPTED),
 			 errmsg("this node stops serving: %s", reason),
 			 index == 0 ? 0 :
-			 errdetail("More than half of the voters agree on what the log up to there has led to, and this node has come to something else."),
-			 errhint("See \"Divergence\" in the documentation of operations. " SHUT_OUT_HINT)));
+			 errdetail("A majority of the voters agree on a different state digest at that index."),
+			 errhint(SHUT_OUT_HINT)));
 }
 
 bool
@@ -468,10 +468,10 @@ recovery_lost_data(raft_id member)
 	incarnation_note_loss(member);
 	worker_commit();
 	ereport(LOG,
-			(errmsg("member \"%s\" has lost part of the log that it acknowledged, and is shut out",
+			(errmsg("member \"%s\" was fenced because it has lost acknowledged log entries",
 					configuration_name(member)),
-			 errdetail("Its disk was restored to an earlier state or exchanged."),
-			 errhint("Do not restore a member from a backup; let a new one join in its place.")));
+			 errdetail("Its disk was restored to an earlier state or replaced."),
+			 errhint("Call store.rejoin() on that member.")));
 }
 
 /*
@@ -535,10 +535,10 @@ may_abandon(const QueuedRecord *record, const RecoverRequest *request,
 	if (update->leader == 0 && update->state != RAFT_LEADER && 2 * n_reached <= n_voters)
 		return true;
 	request_refuse(&record->request, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
-				   "the cluster has not lost its majority",
-				   update->leader != 0 ? psprintf("Member \"%s\" leads it.", configuration_name(update->leader)) :
-				   psprintf("%u of %u voters are reached.", n_reached, n_voters),
-				   "A cluster that reaches a majority of its voters goes on by itself.");
+				   "the cluster has not lost quorum",
+				   update->leader != 0 ? psprintf("Member \"%s\" is the leader.", configuration_name(update->leader)) :
+				   psprintf("%u of %u voters are reachable.", n_reached, n_voters),
+				   "A cluster that reaches a majority of its voters recovers automatically.");
 	return false;
 }
 
@@ -561,9 +561,9 @@ recovery_serve(const QueuedRecord *record, const struct raft_update *update)
 	{
 		request_refuse(&record->request, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 					   "this node is not detached",
-					   "It takes part in its cluster under its own identity.",
+					   "It is an active member of its cluster.",
 					   request->verb == RECOVER_AS_NEW_CLUSTER ?
-					   "To go on after the loss of a majority, see store.recover_without_quorum()." : NULL);
+					   "After permanent quorum loss, use store.recover_without_quorum()." : NULL);
 		return;
 	}
 
@@ -579,8 +579,8 @@ recovery_serve(const QueuedRecord *record, const struct raft_update *update)
 	 */
 	MemoryContextSwitchTo(TopMemoryContext);
 	look_at_former(NULL);
-	detached.reason = is_alone ? "an operator begins a new cluster" :
-		"an operator gave up the other members";
+	detached.reason = is_alone ? "a new cluster is being created from its data" :
+		"recovery from quorum loss was requested";
 	founding_begin(record);
 	raft_queue_release();
 	serve_until_decided();

@@ -75,7 +75,7 @@ server_identity_difference(const ServerIdentity *stored)
 						" restored from a backup, or promoted from a standby",
 						stored->timeline, here.timeline);
 	if (strcmp(here.place, stored->place) != 0)
-		return pstrdup("its data folder was copied or restored from a backup since it last ran");
+		return pstrdup("its data directory was copied or restored from a backup since it last ran");
 	return NULL;
 }
 

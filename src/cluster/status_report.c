@@ -90,9 +90,9 @@ find_problem(raft_id leader, bool removed)
 	const Membership *membership = configuration_current();
 
 	if (removed)
-		return "this node was removed from its cluster: DROP EXTENSION store; to enter again, CREATE EXTENSION store and call store.join()";
+		return "this node was removed from its cluster: call store.rejoin() to join again, or run DROP EXTENSION store";
 	if (!enableFsync)
-		return "fsync is off: a crash may lose what was acknowledged";
+		return "fsync is off: a crash might lose acknowledged writes";
 	if (!fullPageWrites)
 		return "full_page_writes is off: a crash may corrupt the store";
 	for (uint32 i = 0; i < membership->n_members && leader != this_node.id; i++)

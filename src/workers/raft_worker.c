@@ -356,7 +356,7 @@ notice_removal(void)
 	worker.state_changed = true;
 	ereport(LOG,
 			(errmsg("this node was removed from its cluster"),
-			 errhint("Drop the extension here, or create it anew and call store.join().")));
+			 errhint("Call store.rejoin() to join again, or drop the extension.")));
 }
 
 static void

@@ -103,8 +103,8 @@ health_becomes($follower, qr/^OK/, 'and has to be ended by hand');
 # ---------------------------------------------------------------------------
 
 for my $case (
-	[ 'follower', 'raft', qr/the raft worker has not moved for \d+ s/ ],
-	[ 'leader', 'raft', qr/the raft worker has not moved for \d+ s/ ],
+	[ 'follower', 'raft', qr/the raft worker has made no progress for \d+ s/ ],
+	[ 'leader', 'raft', qr/the raft worker has made no progress for \d+ s/ ],
 	[ 'follower', 'apply', qr/committed entries have been waiting to be applied for \d+ s/ ])
 {
 	my ($role, $worker, $pattern) = @$case;
@@ -124,7 +124,7 @@ my $alone = StoreCluster->server('alone');
 $alone->safe_psql('postgres', 'CREATE EXTENSION store; SELECT store.barrier()');
 health_becomes($alone, qr/^OK/, 'a cluster of one is well');
 kill 'STOP', worker_pid($alone, 'raft');
-health_becomes($alone, qr/^CRITICAL: .*the raft worker has not moved for \d+ s/,
+health_becomes($alone, qr/^CRITICAL: .*the raft worker has made no progress for \d+ s/,
 	'and says so without its raft worker, though nothing is written');
 
 # Drivers pass by such a node, if the role wants that.

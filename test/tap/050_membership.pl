@@ -90,7 +90,7 @@ StoreCluster::wait_for_writes($writer, 20);
 # is removed, the last one leaves.
 my ($ret, $out, $notices) = $leader->psql('postgres', 'SELECT store.leave()');
 is($ret, 0, 'the leader leaves');
-like($notices, qr/NOTICE:.*leadership is being handed over/, 'and hands over first');
+like($notices, qr/NOTICE:.*leadership transfer is in progress/, 'and hands over first');
 is($cluster->status($leader, 'state'), 'detached', 'who left is detached, leader or not');
 like($cluster->status($leader, 'problem'), qr/removed.*DROP EXTENSION/, 'and knows what to do');
 StoreCluster::wait_for_writes($writer, 20);

@@ -111,7 +111,7 @@ for my $verdict ('NULL::boolean, NULL::text', 'false, NULL::text', 'true, NULL::
 	answer_nonsense(q{gen_random_uuid(), 7::bigint, '\\x00'::bytea, 'host=127.0.0.1 port=1'},
 		$verdict);
 	is_refused($two, "SET store.request_timeout = '1s'; SELECT store.join($impostor)",
-		'08001', qr/WARNING.*malformed.*does not reach the leader/s,
+		'08001', qr/WARNING.*malformed.*could not reach the leader/s,
 		"who withdraws is told $verdict");
 }
 answer_nonsense(q{gen_random_uuid(), NULL::bigint, NULL::bytea, NULL::text}, 'true, NULL::text');
@@ -136,7 +136,7 @@ ok($stranger->poll_query_until('postgres',
 	q{SELECT current_setting('store.node_name') = 'stranger'}),
 	'the settings are there');
 is_refused($stranger, "SELECT store.join($there)",
-	'22023', qr/address of another node/, 'an address of another node');
+	'22023', qr/not the address of the joining node/, 'an address of another node');
 $stranger->append_conf('postgresql.conf', "store.advertise = 'host=127.0.0.1 port=1'\n");
 $stranger->reload;
 ok($stranger->poll_query_until('postgres',
@@ -225,7 +225,7 @@ my ($down, $up) = $cluster->others($leader);
 $down->stop('immediate');
 $cluster->{nodes} = [ $leader, $up ];
 is_refused($leader, 'SELECT store.remove_member(' . StoreCluster::quote($up->name) . ')',
-	'55000', qr/without a majority.*Not to be reached: "@{[ $down->name ]}"/s,
+	'55000', qr/without a quorum.*Unreachable voters: "@{[ $down->name ]}"/s,
 	'a removal that would leave no majority');
 is_refused($leader, 'SELECT store.transfer_leadership(' . StoreCluster::quote($down->name) . ')',
 	'55000', qr/cannot take over/, 'a transfer to who is down');
@@ -313,7 +313,7 @@ $cluster->wait_all_writable;
 my ($leaver) = $cluster->others($leader);
 my ($ret, $stdout, $stderr) = $leaver->psql('postgres', 'DROP EXTENSION store');
 is($ret, 0, 'a member may drop the extension');
-like($stderr, qr/WARNING:.*still a member.*store\.leave\(\)/s,
+like($stderr, qr/WARNING:.*still a member.*store\.rejoin\(\)/s,
 	'and is told that it should leave first');
 ok( $leader->poll_query_until('postgres',
 		q{SELECT last_error LIKE '3F000%' FROM store.members WHERE name = '}

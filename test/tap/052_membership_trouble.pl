@@ -81,7 +81,7 @@ ok($lone->poll_query_until('postgres', q{SELECT conninfo ~ 'port=1$' FROM store.
 my ($state, $error) = StoreCluster::sqlstate($late, "SET store.request_timeout = '5s';"
 	  . 'SELECT store.join(' . StoreCluster::quote($cluster->address($lone)) . ');');
 is($state, '08001', 'a join fails: the leader is not reached');
-like($error, qr/does not reach the leader at "host=127.0.0.1 port=1".*HINT:.*store\.advertise/s,
+like($error, qr/not reach the leader at .*"host=127.0.0.1 port=1".*HINT:.*store\.advertise/s,
 	'and says where');
 is(members($lone), 'lone:voter', 'the learner was withdrawn');
 is($cluster->status($late, 'state'), 'leader', 'the node is what it was');

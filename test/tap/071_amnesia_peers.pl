@@ -92,7 +92,7 @@ write_some($cluster->wait_for_leader);
 	$_->start for $leader, $other;
 	like(
 		(StoreCluster::sqlstate($victim, 'SELECT store.keep_identity()'))[1],
-		qr/shut out/, "$name: an operator cannot say otherwise");
+		qr/fenced/, "$name: an operator cannot say otherwise");
 	put_back($victim);
 	all_is_there($name);
 }
@@ -142,7 +142,7 @@ write_some($cluster->wait_for_leader);
 	$victim->start;
 	is_detached($victim, qr/shut out.*lost data/, $name);
 	ok( $leader->log_contains(
-			'member "' . $victim->name . '" has lost part of the log that it acknowledged'),
+			'member "' . $victim->name . '" was fenced because it has lost'),
 		"$name: the leader tells in its log");
 	$cluster->set_election_timeout('1s');
 	no_leader_without($leader, $other, $name);

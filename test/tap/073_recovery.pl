@@ -58,7 +58,7 @@ is($refusal, 'RS503', 'it does not read linearizably');
 like($why, qr/this node is detached: /, 'and says why');
 my ($ret, $floor, $warning) = $restored->psql('postgres', 'SELECT store.restore_as_new_cluster()');
 is($ret, 0, 'it becomes a cluster of its own');
-like($warning, qr/WARNING:.*cluster of its own/, 'with a warning');
+like($warning, qr/WARNING:.*new cluster/, 'with a warning');
 cmp_ok($floor, '>=', 1_000_000_000 + $later, 'revisions go on far ahead');
 $restored->poll_query_until('postgres', 'SELECT store.barrier() > 0');
 is($restored->safe_psql('postgres', 'SELECT name, role FROM store.members'),
@@ -110,7 +110,7 @@ $cluster->wait_all_writable;
 my ($state, $text) =
   StoreCluster::sqlstate($three, "SELECT store.recover_without_quorum('$old_id')");
 is($state, '55000', 'a cluster with a majority is not given up');
-like($text, qr/has not lost its majority/, 'and says why');
+like($text, qr/has not lost quorum/, 'and says why');
 $cluster->kill9($one, $two);
 $three->poll_query_until('postgres',
 	"SELECT leader IS NULL AND state <> 'leader' FROM store.status");
@@ -125,7 +125,7 @@ $three->poll_query_until('postgres',
 ($ret, $floor, $warning) =
   $three->psql('postgres', "SELECT store.recover_without_quorum('$old_id')");
 is($ret, 0, 'a survivor goes on');
-like($warning, qr/WARNING:.*cluster of its own/, 'with a warning');
+like($warning, qr/WARNING:.*new cluster/, 'with a warning');
 $three->poll_query_until('postgres', 'SELECT store.barrier() > 0');
 is(value($three, 'last'), 'word', 'it has what it had');
 cmp_ok(put($three, 'after', 1), '>', $floor, 'it writes');

@@ -114,7 +114,7 @@ for my $case (
 	is_detached($node, 'damaged|differs', "$what: detaches the node");
 	my ($ret, $base, $said) = $node->psql('postgres', 'SELECT store.restore_as_new_cluster()');
 	is($ret, 0, "$what: it can go on") or diag($said);
-	like($said, qr/WARNING:  not all that this node had could be kept.*DETAIL:  Its resource/s,
+	like($said, qr/WARNING:  could not recover all data.*DETAIL:  The data was recovered/s,
 		"$what: and says what it has");
 	$node->poll_query_until('postgres', 'SELECT store.barrier() > 0');
 	is(names($node), "@names", "$what: all resources are there");
@@ -166,7 +166,7 @@ for my $case (
 			SELECT store.get('ConfigMap', '$names[0]', 'default') IS NOT NULL"),
 		't', "$what: it can still be read");
 	my ($ret, $base, $said) = $node->psql('postgres', 'SELECT store.restore_as_new_cluster()');
-	like($said, qr/DETAIL:  Its resources are those of index \d+.* lost/,
+	like($said, qr/DETAIL:  The data was recovered up to index \d+.* lost/,
 		"$what: is lost, and said to be");
 	$node->poll_query_until('postgres', 'SELECT store.barrier() > 0');
 	push @names, "$what 1";

@@ -83,7 +83,7 @@ my $elections = value($leader, 'SELECT elections FROM store.stat_raft');
 $cluster->kill9($two);
 becomes(
 	$leader,
-	qr/^WARNING: "\Q${\$two->name}\E" not heard from; writes stop when 1 more of 3 voters fail/,
+	qr/^WARNING: "\Q${\$two->name}\E" not responding; writes stop when 1 more of 3 voters fail/,
 	'one of three is away');
 $put->($leader, "away-$_") for 1 .. 5;
 ok( StoreCluster::poll(

@@ -153,7 +153,7 @@ verdicts_are(
 my $overdue = $damaged->safe_psql('postgres',
 	q{SELECT now() + 3 * current_setting('store.election_timeout')::interval FROM store.health()});
 ok( $damaged->poll_query_until('postgres',
-		"SELECT now() > '$overdue' AND message !~ 'has not moved' FROM store.health()"),
+		"SELECT now() > '$overdue' AND message !~ 'no progress' FROM store.health()"),
 	'its idle raft worker is not reported as hung');
 like($damaged->safe_psql('postgres', 'SELECT member, agrees, problem FROM store.verify()'),
 	qr/^$name\|f\|its resources are not what it has applied; this node is detached: [^;]*$/,
@@ -208,7 +208,7 @@ health_is($_, 'OK', '', 'after that: ' . $_->name) for $cluster->nodes;
 
 spoil($well, 'b');
 put($damaged, 'b', 'second');
-health_is($_, 'CRITICAL', 'no majority says who is right', 'of two that differ: ' . $_->name)
+health_is($_, 'CRITICAL', 'no majority agrees', 'of two that differ: ' . $_->name)
   for $damaged, $well;
 put($_, 'still', $_->name) for $damaged, $well;
 pass('both go on');
