@@ -58,7 +58,7 @@
 #include "common/compat.h"
 #include "common/initial_cluster.h"
 #include "miscadmin.h"
-#include "storage/lmgr.h"
+#include "storage/lock.h"
 #include "storage/log_store.h"
 #include "storage/row_policy.h"
 #include "utils/builtins.h"
@@ -123,7 +123,8 @@ store_raft_probe(PG_FUNCTION_ARGS)
 	row_put(&row, UUIDPGetDatum(&node->cluster_id), false);
 	row_put_bool(&row, node->unjoined);
 	row_put_text(&row, leader ? leader->member.conninfo : NULL);
-	row_put_bool(&row, leader != NULL && node->problems[PROBLEM_GRANTS][0] == '\0');
+	row_put_bool(&row, !node->detached && !node->removed &&
+				 node->problems[PROBLEM_GRANTS][0] == '\0');
 	return row_return(fcinfo, &row);
 }
 
@@ -421,10 +422,13 @@ bootstrap_evict_self(const NodeStatus *node, const char *name, const Probe *cont
 }
 
 /* Unlike an advisory lock, this one cannot be taken by users. */
-void
-bootstrap_lock(void)
+bool
+bootstrap_lock(bool wait)
 {
-	LockDatabaseObject(ExtensionRelationId, InvalidOid, 0, ExclusiveLock);
+	LOCKTAG		tag;
+
+	SET_LOCKTAG_OBJECT(tag, MyDatabaseId, ExtensionRelationId, InvalidOid, 0);
+	return LockAcquire(&tag, ExclusiveLock, false, !wait) != LOCKACQUIRE_NOT_AVAIL;
 }
 
 void

@@ -32,8 +32,8 @@ extern PeerRows *bootstrap_ask(const char *conninfo, const char *query, ErrorDat
 /* Return message and detail of an error as one line. */
 extern char *bootstrap_describe(const ErrorData *error);
 
-/* Let no other process change the identity of this node until the transaction ends. */
-extern void bootstrap_lock(void);
+/* Keep other processes from joining a cluster until the transaction ends.  False: busy. */
+extern bool bootstrap_lock(bool wait);
 
 /* Probe conninfo or, if that is NULL, the declared and the last known members. */
 extern List *bootstrap_probe(const NodeStatus *node, const char *conninfo);

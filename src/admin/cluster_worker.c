@@ -49,7 +49,7 @@ try_joining(MemoryContext context)
 		const NodeStatus *node;
 
 		worker_begin("joining the declared cluster");
-		bootstrap_lock();
+		(void) bootstrap_lock(true);
 		worker_check();
 		node = cluster_await_running();
 		if (node->unjoined)

@@ -513,10 +513,11 @@ store_join(PG_FUNCTION_ARGS)
 	policy_check_superuser("store.join()");
 	join_check_address(conninfo);
 	api_check_write("store.join()");
+	(void) bootstrap_lock(true);
 	node = cluster_await_running();
 	if (standing_joins_by_itself())
 	{
-		/* This takes turns with the cluster worker. */
+		/* It may have pledged, or have a former self to replace. */
 		rejoin(conninfo);
 		PG_RETURN_VOID();
 	}

@@ -179,11 +179,15 @@ member_check_run(void)
 	Datum		members;
 	int			level;
 
-	/* This is when to try again after an error. */
+	/* This is when to try again if this run does not finish. */
 	pg_atomic_write_u64(&progress->check_due_ms, due);
 	if (release_installed() < RELEASE_0_2)
 		return;
 	members = ask_members();
+
+	/* Findings from before a join must not undo member_check_require(). */
+	if (!bootstrap_lock(false))
+		return;
 
 	level = api_open_queries();
 	(void) api_limit_locks();

@@ -154,7 +154,7 @@ rejoin(const char *conninfo)
 				 errmsg("cannot rejoin: this node is the only member of its cluster"),
 				 errhint("Use store.join() to add a new, empty node to a cluster.")));
 
-	bootstrap_lock();
+	(void) bootstrap_lock(true);
 	node = cluster_await_running();
 	if (!is_resumed && !node->unjoined)
 	{

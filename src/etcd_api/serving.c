@@ -38,6 +38,8 @@ refusal(const NodeStatus *node)
 		return "this member was removed from its cluster";
 	if (node->detached)
 		return "this member is detached from its cluster";
+	if (node->problems[PROBLEM_KEY_GRANTS][0] != '\0')
+		return node->problems[PROBLEM_KEY_GRANTS];
 	PG_TRY();
 	{
 		api_check_serving();

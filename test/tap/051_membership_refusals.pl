@@ -281,7 +281,7 @@ for my $case ([ 'the leader', $leader ], [ 'a follower', $cluster->others($leade
 		$node->append_conf('postgresql.conf', "store.advertise = '$bad'\n");
 		$node->reload;
 		ok( $node->poll_query_until('postgres',
-				"SELECT problem ~ 'do not reach this node at \"$bad' FROM store.status"),
+				"SELECT problem ~ 'cannot reach this node at \"$bad' FROM store.status"),
 			"an address of $who that does not work is a problem: $bad");
 		for my $there ($cluster->nodes)
 		{

@@ -447,7 +447,8 @@ my %FUNCTIONS = (
 	register => [ 'write', q{'{}'} ], admit => [ 'admin', q{'ConfigMap', 'no.such_function'} ],
 	(map { $_ => [ 'monitor', '' ] } qw(node_status member_status copy_status health stat_get_raft
 		stat_get_peers stat_get_apply stat_get_requests stat_get_latency stat_get_watch
-		stat_get_disk stat_get_refused stat_get_etcd)),
+		stat_get_disk stat_get_refused stat_get_etcd certificates ask_members check_members)),
+	compare_members => [ 'monitor', q{'[]'} ],
 	compact => [ 'admin', '1' ], leave => [ 'admin', '' ],
 	(map { $_ => [ 'admin', q{'nobody'} ] } qw(remove_member promote transfer_leadership)),
 	stat_reset => [ 'admin', '' ], verify => [ 'admin', '' ],

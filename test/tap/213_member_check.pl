@@ -52,9 +52,9 @@ my $three = $cluster->add_server('node3', steady => 1);
 $cluster->start_endpoint($three);
 my (undef, $notices) =
   StoreCluster::sqlstate($three, "SELECT store.join('@{[$cluster->address($one)]}')");
-like($notices, qr/not ready: .*role "app" lacks LOGIN, policy write_/, 'join() names missing grants');
+like($notices, qr/not ready: .*role "app" lacks LOGIN, policy write_/, 'join() warns');
 is(sql($three, 'SELECT status FROM store.health()'), 'CRITICAL', 'the new member is not ready');
-ok(StoreCluster::poll('a refusal', sub { slurp_file($three->logfile) =~ /etcd.*role "app" lacks/ }),
+ok(StoreCluster::poll('the log', sub { slurp_file($three->logfile) =~ /etcd.*role "app" lacks/ }),
 	'its etcd endpoint logs why');
 isnt(($cluster->http($three, '/readyz'))[0], 200, 'and fails the readiness probe');
 
@@ -62,12 +62,12 @@ sql($three, q{CREATE ROLE app LOGIN PASSWORD 'secret' ROLE endpoint;
 	SELECT store.grant_keys('app', 'write')});
 ok($cluster->wait_ready($three), 'the endpoint needs only the grants on keys');
 $three->restart;
-health_becomes($three, qr/^CRITICAL\|role "reader"/, 'SQL clients need theirs, also after a restart');
+health_becomes($three, qr/^CRITICAL\|role "reader"/, 'SQL grants count, also after a restart');
 sql($_, $reader) for $two, $three;
 health_becomes($three, qr/^OK/, 'with all grants it is ready');
 
 sql($two, q{SELECT store.revoke_read('reader')});
-health_becomes($two, qr/^CRITICAL\|role "reader"/, 'an old member needs the grants of the majority');
+health_becomes($two, qr/^CRITICAL\|role "reader"/, 'old members need what the majority has');
 like(findings($one), qr/^WARNING.* on member "node2"/, 'which warns about it');
 sql($_, q{SELECT store.grant_read('reader', kind => 'Pod')}) for $one, $two;
 sql($_, q{SELECT store.grant_read('reader', kind => 'Job')}) for $two, $three;
@@ -75,7 +75,7 @@ like(findings($two), qr/\A(?:WARNING.*\n?){3}\z/, 'if every member lacks a grant
 $cluster->sql_everywhere('DROP OWNED BY reader');
 
 sql($two, 'ALTER ROLE app PASSWORD NULL');
-like(findings($one), qr/^WARNING\|role "app" lacks a password on member "node2"/, 'role attributes');
+like(findings($one), qr/^WARNING\|role "app" lacks a password on member "node2"/, 'attributes');
 sql($two, q{ALTER ROLE app PASSWORD 'secret'; CREATE ROLE guest IN ROLE app});
 like(findings($one), qr/role "guest" lacks policy write_/, 'role memberships');
 sql($two, 'DROP ROLE guest');

@@ -168,7 +168,7 @@ sub add_role
 =item $cluster->certify(name, %options), $cluster->file(name)
 
 Write NAME.key and NAME.crt, valid for 127.0.0.1; return the path of such a file.  Options:
-C<issuer> ('ca'; '' for self-signed), C<common_name> (NAME) and C<is_ca>.
+C<issuer> ('ca'; '' for self-signed), C<common_name> (NAME), C<days> (365) and C<is_ca>.
 
 =cut
 
@@ -179,7 +179,8 @@ sub certify
 
 	run_log(
 		[
-			qw(openssl req -x509 -days 2 -nodes -newkey ec -pkeyopt ec_paramgen_curve:prime256v1),
+			qw(openssl req -x509 -nodes -newkey ec -pkeyopt ec_paramgen_curve:prime256v1),
+			-days => $options{days} // 365,
 			-subj => '/CN=' . ($options{common_name} // $name),
 			-addext => 'subjectAltName=IP:127.0.0.1',
 			-addext => 'basicConstraints=critical,CA:' . ($options{is_ca} ? 'TRUE' : 'FALSE'),
