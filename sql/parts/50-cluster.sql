@@ -101,6 +101,7 @@ CREATE VIEW store.member_config (kind, name, value) AS
 	UNION
 	SELECT 'setting', name, translate(reset_val, ' ', '') || coalesce(unit, '') FROM pg_settings
 	WHERE name IN ('store.election_timeout', 'store.etcd_anonymous_role',
+		'store.etcd_client_cert_auth',
 		'store.etcd_max_request_bytes', 'store.etcd_max_txn_ops', 'store.etcd_token_ttl',
 		'store.heartbeat_interval', 'store.history_retention', 'store.history_size',
 		'store.initial_cluster', 'store.leader_lease', 'store.max_object_size');

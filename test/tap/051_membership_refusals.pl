@@ -314,15 +314,14 @@ my ($leaver) = $cluster->others($leader);
 my ($ret, $stdout, $stderr) = $leaver->psql('postgres', 'DROP EXTENSION store');
 is($ret, 0, 'a member may drop the extension');
 like($stderr, qr/WARNING:.*still a member.*store\.rejoin\(\)/s,
-	'and is told that it should leave first');
+	'and is told how to come back');
 ok( $leader->poll_query_until('postgres',
 		q{SELECT last_error LIKE '3F000%' FROM store.members WHERE name = '}
 		  . $leaver->name . q{'}),
 	'the others see an error there');
 $leaver->safe_psql('postgres', 'CREATE EXTENSION store');
-is($leaver->safe_psql('postgres', 'SELECT state, node_id FROM store.status'),
-	'leader|1', 'created again, it is a cluster of its own')
-  if $leaver->poll_query_until('postgres', q{SELECT state = 'leader' FROM store.status});
+ok($leaver->poll_query_until('postgres', 'SELECT state FROM store.status', 'unjoined'),
+	'created again, it belongs to no cluster');
 $there = StoreCluster::quote($cluster->address($leader));
 is_refused($leaver, "SELECT store.join($there)", '42710',
 	qr/already has a member.*remove_member\('@{[ $leaver->name ]}'\)/s,

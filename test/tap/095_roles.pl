@@ -15,6 +15,7 @@ use lib "$FindBin::RealBin/lib";
 use JSON::PP;
 use List::Util qw(any max uniq);
 use PostgreSQL::Test::Utils;
+use RoleFunctions;
 use RoleModel;
 use StoreCluster;
 use Test::More;
@@ -441,48 +442,7 @@ my %FUNCTIONS = (
 	delete => [ 'write', \&call_delete ],
 	txn => [ 'write', \&call_txn ],
 	register_schema => [ 'write', \&call_register_schema ],
-	lead => [ 'lease', q{'a', 'b'} ], resign => [ 'lease', q{'a', 'b'} ],
-	take_lease => [ 'lease', q{'a', 'b', 1, 'c', 0} ],
-	garbage => [ 'garbage', q{'{}', 1} ], deletion_of => [ 'garbage', q{'a'} ],
-	register => [ 'write', q{'{}'} ], admit => [ 'admin', q{'ConfigMap', 'no.such_function'} ],
-	(map { $_ => [ 'monitor', '' ] } qw(node_status member_status copy_status health stat_get_raft
-		stat_get_peers stat_get_apply stat_get_requests stat_get_latency stat_get_watch
-		stat_get_disk stat_get_refused stat_get_etcd certificates ask_members check_members)),
-	compare_members => [ 'monitor', q{'[]'} ],
-	compact => [ 'admin', '1' ], leave => [ 'admin', '' ],
-	(map { $_ => [ 'admin', q{'nobody'} ] } qw(remove_member promote transfer_leadership)),
-	stat_reset => [ 'admin', '' ], verify => [ 'admin', '' ],
-	join => [ 'superuser', q{'host=nowhere'} ],
-	rejoin => [ 'superuser', '' ],
-	keep_identity => [ 'superuser', '' ],
-	etcd_call => [ 'keys', q{'KV/Range', '\x0a0161'} ],
-	etcd_calls => [ 'keys', q{'{KV/Range}', '{"\\\\x0a0161"}', '{NULL}'} ],
-	etcd_changes => [ 'keys', '0' ],
-	decode => [ 'objects', q{'{}'} ],
-	restore_as_new_cluster => [ 'superuser', '' ],
-	recover_without_quorum => [ 'superuser', 'gen_random_uuid()' ],
-	(map { $_ => [ 'superuser', q{'role0'} ] } qw(grant_read grant_write grant_admin
-		grant_peer revoke_read revoke_write)),
-	(map { $_ => [ 'superuser', q{'role0', 'read'} ] } qw(grant_keys revoke_keys)),
-	key_condition => [ 'grants', q{'a', NULL} ],
-	object_condition => [ 'grants', q{'', 'Pod', '', '/registry'} ],
-	grant_monitor => [ 'warned', q{'role0'} ],
-	set_policy => [ 'superuser', q{true, 'admin', 'role0'} ],
-	raft_receive => [ 'peer', q{'noise'} ],
-	raft_admit => [ 'peer', q{'a', 'host=127.0.0.1 port=1', 'b', 0} ],
-	raft_probe => [ 'peer', '' ],
-	raft_pledge => [ 'peer', q{'a', gen_random_uuid(), gen_random_uuid(), ''} ],
-	raft_evict => [ 'peer', q{gen_random_uuid(), 'a', 'b', 'c'} ],
-	raft_steer => [ 'peer', q{'look', 'nobody'} ],
-	raft_copy => [ 'peer', 'gen_random_uuid(), 1, 1' ],
-	raft_digest => [ 'peer', '1, 1' ],
-	raft_lease => [ 'peer', '1, 1, false' ],
-	raft_secret => [ 'peer', '' ],
-	raft_client_urls => [ 'peer', '' ],
-	raft_identity => [ 'identity', '' ],
-	raft_bytes => [ 'identity', q{'{"a": 1}'} ],
-	raft_stream => [ 'peer', undef ],    # gives the connection away
-	guard => [ 'trigger', '' ], restore_policy => [ 'trigger', '' ]);
+	RoleFunctions::all());
 my @RESOURCE_FUNCTIONS = grep { ref $FUNCTIONS{$_}[1] } sort keys %FUNCTIONS;
 my %schema_of = map { @$_ } @{ sql(q{SELECT DISTINCT proname, nspname FROM pg_proc
 	JOIN pg_namespace n ON n.oid = pronamespace WHERE nspname IN ('store', 'store_internal')}) };
@@ -500,7 +460,7 @@ sub call_function
 {
 	my ($session, $name) = @_;
 	my $role = $session->{as};
-	my ($who, $arguments) = @{ $FUNCTIONS{$name} };
+	my ($who, $arguments, $partly) = @{ $FUNCTIONS{$name} };
 	my $schema = $schema_of{$name};
 	my %call = (
 		function => $name,
@@ -511,7 +471,7 @@ sub call_function
 	return %call, denied => $model->can($role, $schema) ? undef : 1 if $who eq 'trigger';
 	# PostgreSQL's GRANT only warns who has rights and may not pass them on; others call functions
 	return %call, denied => $model->can($role, "call $name") ? undef : 1
-	  if $who =~ /^(?:warned|lease|garbage)$/;
+	  if $partly || $who =~ /^(?:warned|lease|garbage)$/;
 	$call{denied} = 0 if !exists $call{denied};
 	$call{denied} = 1 if !$model->can($role, $schema) || !$model->can($role, "call $name")
 	  || $who eq 'superuser'

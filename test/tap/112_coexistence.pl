@@ -27,7 +27,7 @@ my $put = sub {
 
 my $others = "shared_preload_libraries = '%s'\nauto_explain.log_min_duration = 0\n"
   . "auto_explain.log_analyze = on\nauto_explain.log_nested_statements = on\n"
-  . "pg_stat_statements.track = all\nmax_worker_processes = 5\nwal_level = logical\n"
+  . "pg_stat_statements.track = all\nmax_worker_processes = 6\nwal_level = logical\n"
   . "max_wal_senders = 4\nmax_replication_slots = 4\nmax_parallel_workers = 0\n";
 my $one = StoreCluster->server('one', steady => 1, allows_streaming => 1,
 	conf => sprintf($others, 'pg_stat_statements,store,auto_explain'));
@@ -61,7 +61,7 @@ ok( StoreCluster::poll(
 $two->poll_query_until('postgres', q{SELECT leader <> '' FROM store.status}) or die 'no leader';
 like($two->safe_psql('postgres', 'SELECT status, message FROM store.health()'),
 	qr/^WARNING\|.*max_worker_processes/, 'and the node is not well');
-$two->append_conf('postgresql.conf', "max_worker_processes = 5\n");
+$two->append_conf('postgresql.conf', "max_worker_processes = 6\n");
 $two->restart;
 $cluster->wait_all_writable;
 

@@ -285,7 +285,7 @@ sub allow_grant
 
 	push @tables, qw(resources events states) if $grant =~ /read|write|admin/;
 	push @tables, @{ $self->{views} } if $grant =~ /monitor|admin/;
-	push @tables, 'member_config' if $grant eq 'peer';
+	push @tables, qw(member_config raft_cluster_data) if $grant eq 'peer';
 	push @tables, qw(keys key_events) if $grant eq 'admin';
 	$self->allow($role, 'store', ($grant =~ /peer|write|admin/ ? 'store_internal' : ()),
 		(map { "select $_" } @tables),

@@ -1,0 +1,64 @@
+# The functions that 095_roles.pl calls with fixed arguments: name => [ the grant that allows
+# the call, the arguments, and 'partly' if it needs further privileges that are not modeled ].
+
+package RoleFunctions;
+
+use strict;
+use warnings;
+
+my %FUNCTIONS = (
+	lead => [ 'lease', q{'a', 'b'} ], resign => [ 'lease', q{'a', 'b'} ],
+	take_lease => [ 'lease', q{'a', 'b', 1, 'c', 0} ],
+	garbage => [ 'garbage', q{'{}', 1} ], deletion_of => [ 'garbage', q{'a'} ],
+	register => [ 'write', q{'{}'} ], admit => [ 'admin', q{'ConfigMap', 'no.such_function'} ],
+	(map { $_ => [ 'monitor', '' ] } qw(node_status member_status copy_status health stat_get_raft
+		stat_get_peers stat_get_apply stat_get_requests stat_get_latency stat_get_watch
+		stat_get_disk stat_get_refused stat_get_etcd certificates ask_members)),
+	check_members => [ 'monitor', '', 'partly' ],
+	compare_members => [ 'monitor', q{'[]'}, 'partly' ],
+	compact => [ 'admin', '1' ], leave => [ 'admin', '' ],
+	(map { $_ => [ 'admin', q{'nobody'} ] } qw(remove_member promote transfer_leadership)),
+	stat_reset => [ 'admin', '' ], verify => [ 'admin', '' ],
+	join => [ 'superuser', q{'host=nowhere'} ],
+	rejoin => [ 'superuser', '' ],
+	keep_identity => [ 'superuser', '' ],
+	etcd_call => [ 'keys', q{'KV/Range', '\x0a0161'} ],
+	etcd_calls => [ 'keys', q{'{KV/Range}', '{"\\\\x0a0161"}', '{NULL}'} ],
+	etcd_changes => [ 'keys', '0' ],
+	decode => [ 'objects', q{'{}'} ],
+	restore_as_new_cluster => [ 'superuser', '' ],
+	recover_without_quorum => [ 'superuser', 'gen_random_uuid()' ],
+	(map { $_ => [ 'superuser', q{'role0'} ] } qw(grant_read grant_write grant_admin
+		grant_peer revoke_read revoke_write)),
+	(map { $_ => [ 'superuser', q{'role0', 'read'} ] } qw(grant_keys revoke_keys)),
+	key_condition => [ 'grants', q{'a', NULL} ],
+	object_condition => [ 'grants', q{'', 'Pod', '', '/registry'} ],
+	grant_monitor => [ 'warned', q{'role0'} ],
+	set_policy => [ 'superuser', q{true, 'admin', 'role0'} ],
+	raft_receive => [ 'peer', q{'noise'} ],
+	raft_admit => [ 'peer', q{'a', 'host=127.0.0.1 port=1', 'b', 0} ],
+	raft_probe => [ 'peer', '' ],
+	raft_pledge => [ 'peer', q{'a', gen_random_uuid(), gen_random_uuid(), ''} ],
+	raft_evict => [ 'peer', q{gen_random_uuid(), 'a', 'b', 'c'} ],
+	raft_steer => [ 'peer', q{'look', 'nobody'} ],
+	raft_copy => [ 'peer', 'gen_random_uuid(), 1, 1' ],
+	raft_digest => [ 'peer', '1, 1' ],
+	raft_lease => [ 'peer', '1, 1, false' ],
+	raft_secret => [ 'peer', '' ],
+	raft_client_urls => [ 'peer', '' ],
+	raft_identity => [ 'identity', '' ],
+	raft_bytes => [ 'identity', q{'{"a": 1}'} ],
+	raft_stream => [ 'peer', undef ],    # gives the connection away
+	grant_added => [ 'warned', q{'none', 'role0'} ],
+	find_garbage => [ 'garbage', q{'{}', 1} ],
+	snapshot => [ 'read', '', 'partly' ], etcd_snapshot => [ 'keys', 'current_user', 'partly' ],
+	restore_snapshot => [ 'superuser', q{'missing', true} ],
+	restore_index => [ 'trigger', '' ],
+	guard => [ 'trigger', '' ], restore_policy => [ 'trigger', '' ]);
+
+sub all
+{
+	return %FUNCTIONS;
+}
+
+1;
