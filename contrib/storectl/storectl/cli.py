@@ -21,7 +21,7 @@ EPILOG = """exit status:
   1  the request failed or was refused
   2  invalid arguments
   3  could not connect, or the cluster is unavailable
-  4  the cluster is available but has problems (status)
+  4  the cluster is available but has problems, or some members were skipped
   5  a destructive step was not confirmed"""
 
 

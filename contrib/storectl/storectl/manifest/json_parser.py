@@ -5,6 +5,7 @@ that is longer than the largest window is parsed item by item.
 """
 
 import codecs
+import gc
 import json
 import re
 from collections import Counter
@@ -108,6 +109,7 @@ class JsonParser:
             window = self.data[self.position : self.position + size]
             text, _ = codecs.utf_8_decode(window, "surrogateescape", False)
             self.mappings = 0
+            gc.disable()  # it finds nothing, and dominates the time for millions of small arrays
             try:
                 value, length = self.decoder.raw_decode(text)
             except RecursionError:
@@ -117,6 +119,8 @@ class JsonParser:
                 if len(window) < size or not is_cut:
                     raise
                 continue
+            finally:
+                gc.enable()
             self.position += len(text[:length].encode())  # fails on invalid UTF-8
             self.budget = measure(value, self.budget)
             return value

@@ -25,6 +25,7 @@ ENCODINGS = {
     codecs.BOM_UTF16_LE: "UTF-16",
     codecs.BOM_UTF16_BE: "UTF-16",
 }
+ITEMS_KEY = re.compile(rb"items[\"']? *:")
 JSON_START = re.compile(rb"\s*(?:\xef\xbb\xbf)?(?=\{)")
 # The line break before the next document: its "---" with any directives, or a JSON object.
 BOUNDARY = re.compile(rb"\n(?=(?:%.*\n){0,8}---(?:\s|\Z)|(?P<json>\{))")
@@ -41,19 +42,29 @@ def to_utf8(data: bytes) -> bytes:
             except UnicodeError:
                 raise ManifestError(f"the file is not valid {encoding}") from None
             break
-    data = data.removeprefix(codecs.BOM_UTF8).replace(b"\n" + codecs.BOM_UTF8, b"\n")
+    if not data.isascii():
+        data = data.removeprefix(codecs.BOM_UTF8).replace(b"\n" + codecs.BOM_UTF8, b"\n")
     # kubectl accepts a comment directly after the separator.
     return data.replace(b"\n---#", b"\n--- #")
 
 
-def document_end(data: bytes, start: int) -> int:
-    while data.startswith(b"%", start):
-        start = data.find(b"\n", start) + 1 or len(data)
-    for match in BOUNDARY.finditer(data, start):
+def find_boundary(data: bytes, start: int, stop: int) -> int | None:
+    while start < stop and data.startswith(b"%", start):
+        start = data.find(b"\n", start) + 1 or stop
+    for match in BOUNDARY.finditer(data, start, stop):
         if not match["json"] or data[start : match.start()].rstrip().endswith(b"}"):
             return match.end()
         start = match.end()
-    return len(data)
+    return len(data) if stop >= len(data) else None
+
+
+def document_end(data: bytes, start: int) -> int | None:
+    """Return None, without scanning the rest of the file, if the document is too long."""
+    stop = start + limits.MAX_OBJECT_TEXT
+    end = find_boundary(data, start, stop)
+    if end is None and ITEMS_KEY.search(data, start, stop):
+        return find_boundary(data, start, len(data))
+    return end
 
 
 def flatten(value: Any) -> Iterator[Any]:
@@ -130,15 +141,20 @@ class Reader:
             if before_json := JSON_START.match(data, start):
                 self.line += before_json[0].count(b"\n")
                 start = before_json.end()
+            end: int | None = start
             try:
                 values, end = self.json_document(data, start) if before_json else ([], start)
                 if end == start:
-                    end = document_end(data, start)
+                    if (end := document_end(data, start)) is None:
+                        raise ManifestError(limits.TOO_LONG)
                     text = data[start:end]
                     values = [] if text.isspace() else yaml_parser.parse(text)
             except ManifestError as error:
-                self.error(f"{self.path}:{self.line + error.line}", error)
-                values, end = [], document_end(data, start)
+                values, end = [], document_end(data, start) if end == start else end
+                rest = "" if end else "; skipping the rest of the file"
+                self.error(f"{self.path}:{self.line + error.line}", f"{error}{rest}")
+            if end is None:
+                return
             for value in values:
                 yield from flatten(value)
             self.line += data.count(b"\n", start, end)

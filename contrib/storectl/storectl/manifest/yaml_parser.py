@@ -18,7 +18,13 @@ from storectl.manifest.limits import ManifestError
 # Called with a key that its mapping already has, and its line.  If it returns, the last one wins.
 OnDuplicate = Callable[[str, int], None]
 
-ITEMS_KEY = re.compile(rb"items[\"']? *:")
+# Causes of syntax errors that are hard to see in an editor, or that libyaml does not name.
+SUSPECTS = {
+    rb"^ *\t": "a tab is used for indentation",
+    rb"\xc2\xa0": "there is a no-break space (U+00A0)",
+    rb"^```": "there is a Markdown code fence",
+    rb"^\s*//": 'comments begin with "#", not "//"',
+}
 
 
 @dataclass
@@ -41,8 +47,6 @@ class YamlParser:
         self.deepest = 0  # within the innermost anchor
 
     def parse(self, text: bytes) -> list[object]:
-        if len(text) > limits.MAX_OBJECT_TEXT and not ITEMS_KEY.search(text):
-            raise ManifestError(limits.TOO_LONG)
         # kubectl reads by lines, so a block scalar ends with a newline even if the file does not.
         if not text.endswith(b"\n"):
             text += b"\n"
@@ -58,7 +62,9 @@ class YamlParser:
             return self.documents(loader)
         except yaml.MarkedYAMLError as error:
             line = error.problem_mark.line if error.problem_mark else 0
-            raise ManifestError(str(error.problem), line) from None
+            near = b"\n".join(text.split(b"\n", line + 1)[max(0, line - 2) : line + 1])
+            causes = [cause for sign, cause in SUSPECTS.items() if re.search(sign, near, re.M)]
+            raise ManifestError("; ".join([str(error.problem), *causes]), line) from None
         except (yaml.YAMLError, ValueError, OverflowError) as error:
             raise ManifestError(str(getattr(error, "reason", error))) from None
 
