@@ -25,4 +25,5 @@ install-tools:
 
 uninstall-tools:
 	rm -rf $(foreach dir,storectl kubernetes monitoring,'$(DESTDIR)$(TOOLS_DIR)/$(dir)')
+	-rmdir '$(DESTDIR)$(TOOLS_DIR)'
 	rm -f $(foreach dir,$(TOOLS_BINDIRS),'$(DESTDIR)$(dir)/storectl')

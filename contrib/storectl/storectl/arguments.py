@@ -29,9 +29,13 @@ def define(
     *,
     connects: bool = True,
     confirms: bool = False,
+    waits: bool = False,
 ) -> None:
     """Make a parser a runnable command."""
     parser.set_defaults(run=run)
     add_common(parser, connects=connects)
     if confirms:
         parser.add_argument("-y", "--yes", action="store_true", help="do not ask for confirmation")
+    if waits:
+        text = "how long to wait for the member to be ready (default: %(default)s)"
+        parser.add_argument("--timeout", type=float, default=600, metavar="SECONDS", help=text)

@@ -17,8 +17,9 @@ from storectl.files import write_file
 
 PEER_ROLE = "store_peer"
 ADMIN_ROLE = "store_admin"
-# pg_hba.conf authenticates the members of this role by certificate.
+# pg_hba.conf admits the members of these roles, by certificate and by password.
 CERTIFICATE_GROUP = "store_certificate_users"
+PASSWORD_GROUP = "store_password_users"
 
 DESCRIPTION = "cluster.json"
 MEMBER_FILES = ("ca.crt", "client.key", "client.crt", "server.key", "server.crt", DESCRIPTION)
@@ -73,6 +74,11 @@ class Member:
         name, bracketed, host, port, etcd_port = match.groups()
         host = bracketed or host
         return cls(name or host, host, int(port or 5432), int(etcd_port or 2379))
+
+    @property
+    def entry(self) -> str:
+        """The member as store.initial_cluster lists it."""
+        return f"{self.name}={host_and_port(self.host, self.port)}"
 
     @property
     def etcd_url(self) -> str:

@@ -2,9 +2,9 @@
 
 import os
 from argparse import Namespace
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor, wait
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from typing import Any
 
 import psycopg2
@@ -12,7 +12,7 @@ from psycopg2.extensions import parse_dsn
 
 from storectl.bundle import Bundle
 from storectl.errors import CommandError, Exit
-from storectl.output import progress
+from storectl.output import progress, warn
 
 Row = dict[str, Any]
 
@@ -89,6 +89,22 @@ class Session:
                 raise
             return future.result()
 
+    @contextmanager
+    def transaction(self) -> Iterator[None]:
+        """A transaction without notices, whose statements may hold verifiers and are not logged."""
+        with self.connection:
+            self.rows(
+                "SET LOCAL client_min_messages = warning; SET LOCAL log_statement = none;"
+                " SET LOCAL log_min_duration_statement = -1; SET LOCAL log_min_messages = fatal"
+            )
+            yield
+
+    def has_extension(self) -> bool:
+        return bool(self.rows("SELECT 1 FROM pg_extension WHERE extname = 'store'"))
+
+    def status(self) -> Row:
+        return self.rows("SELECT s.*, h.* FROM store.status s, store.health() h")[0]
+
     def members(self) -> list[Row]:
         return self.rows(
             "SELECT m.*, m.node_id = s.node_id AS is_self"
@@ -97,16 +113,28 @@ class Session:
 
     def to_member(self, member: Row, credentials: Mapping[str, str] | None = None) -> "Session":
         """Connect to one of members(), by default with the credentials of this session."""
-        if member["is_self"]:
-            return self
+        return self if member["is_self"] else self.to_address(member["conninfo"], credentials)
+
+    def to_address(self, conninfo: str, credentials: Mapping[str, str] | None = None) -> "Session":
         # A member announces its address.  It has no say in how we authenticate it.
-        address = parse_dsn(member["conninfo"])
+        address = parse_dsn(conninfo)
         own = credentials or self.parameters
         return Session(
             {"port": "5432", "dbname": self.connection.info.dbname}
             | {key: value for key, value in own.items() if key not in ADDRESS_OPTIONS}
             | {key: value for key, value in address.items() if key in ADDRESS_OPTIONS}
         )
+
+    def to_all_members(self) -> tuple[dict[str, "Session"], list[str]]:
+        """Return sessions by member name, and the names of the members that are unreachable."""
+        sessions, unreachable = {}, []
+        for member in self.members():
+            try:
+                sessions[member["name"]] = self.to_member(member)
+            except psycopg2.OperationalError as error:
+                warn(f"{member['name']}: {describe(error)}")
+                unreachable.append(member["name"])
+        return sessions, unreachable
 
     def is_serving(self) -> bool:
         """Tell whether the node is a member that can reach a majority."""

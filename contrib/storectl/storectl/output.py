@@ -2,8 +2,9 @@
 
 import json
 import sys
+import time
 from argparse import Namespace
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from storectl.errors import CommandError, Exit
 
@@ -14,6 +15,20 @@ def progress(message: str) -> None:
 
 def warn(message: str) -> None:
     progress(f"warning: {message}")
+
+
+def wait_for(obstacle: Callable[[], str | None], timeout: float) -> None:
+    """Poll until there is no obstacle, and report it every few seconds meanwhile."""
+    start = reported = time.monotonic()
+    while reason := obstacle():
+        now = time.monotonic()
+        if now - start > timeout:
+            hint = "The server keeps trying. Repeat the command to wait longer."
+            raise CommandError(f"timed out: {reason}", hint, Exit.UNAVAILABLE)
+        if now - reported > 3 + (now - start) / 10:
+            progress(f"waiting: {reason}")
+            reported = now
+        time.sleep(min(2, 0.1 + (now - start) / 10))
 
 
 def print_json(value: object) -> None:

@@ -1,6 +1,7 @@
 """The cluster's certificate authority."""
 
 import ipaddress
+import ssl
 from collections.abc import Sequence
 from datetime import datetime, timedelta, timezone
 from pathlib import Path
@@ -11,7 +12,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-from storectl.bundle import is_ip_address
+from storectl.bundle import Bundle, is_ip_address
 from storectl.errors import CommandError
 from storectl.files import write_file
 
@@ -38,6 +39,18 @@ def expiry(certificate: x509.Certificate) -> datetime:
 def host_names(certificate: x509.Certificate) -> list[str]:
     extension = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName)
     return [str(name.value) for name in extension.value]
+
+
+def check_member_bundle(bundle: Bundle) -> None:
+    """Refuse certificates that would cut a member off."""
+    hint = f'Run "storectl certs --renew", and copy the directory of "{bundle.member.name}" again.'
+    for path in (bundle.directory / "server.crt", bundle.directory / "client.crt"):
+        if expiry(read_certificate(path)) < datetime.now(timezone.utc):
+            raise CommandError(f"{path} has expired", hint)
+        try:
+            ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_cert_chain(path, path.with_suffix(".key"))
+        except OSError as error:
+            raise CommandError(f"could not load the key of {path}: {error}", hint) from None
 
 
 def ensure_key(path: Path) -> PrivateKey:

@@ -1,0 +1,155 @@
+"""Make this machine a running member.
+
+  sudo storectl init certs/a
+
+Creates a server or adopts the one on the member's port, configures TLS, roles
+and production settings, and starts it.  Members can be initialized in any
+order; the cluster forms when the last one is.  If the cluster already exists,
+the member joins it and gets its roles and grants.
+
+The command is safe to repeat.  Repeat it to install renewed certificates.
+"""
+
+import math
+import os
+import re
+from argparse import ArgumentParser, ArgumentTypeError, Namespace
+from dataclasses import replace
+from pathlib import Path
+
+from psycopg2.sql import SQL, Identifier
+
+from storectl import arguments, configuration, pki
+from storectl.bundle import MEMBER_FILES, Bundle
+from storectl.database import Session
+from storectl.enrollment import Enrollment
+from storectl.errors import CommandError, Exit
+from storectl.output import confirm, progress, report, wait_for
+from storectl.server import Server, open_server
+from storectl.supervisor import Supervisor
+
+
+def setting(text: str) -> tuple[str, str]:
+    match = re.fullmatch(r"([\w.]+)=(.*)", text, re.ASCII)
+    if not match:
+        raise ArgumentTypeError("expected NAME=VALUE")
+    return match[1].lower(), match[2]
+
+
+def configure(parser: ArgumentParser) -> None:
+    add = parser.add_argument
+    add("bundle", type=Path, metavar="DIR", help='directory of this member from "storectl certs"')
+    add(
+        "-D",
+        "--pgdata",
+        type=Path,
+        default=os.environ.get("PGDATA") or None,
+        help="data directory (default: $PGDATA, or a cluster managed by pg_ctlcluster)",
+    )
+    add("--bindir", type=Path, help="directory of the server's programs")
+    add("--listen", metavar="ADDRESS", help="(default: the member's IP address, or * for a name)")
+    add("-c", "--set", type=setting, action="append", default=[], help="a setting, as NAME=VALUE")
+    add("--foreground", action="store_true", help="run the server until SIGINT or SIGTERM")
+    arguments.define(parser, run, connects=False, confirms=True, waits=True)
+
+
+def find_database(server: Server, name: str) -> Session | None:
+    """Connect to the store's database if it exists, and check that it can be used."""
+    query = "SELECT pg_encoding_to_char(encoding) FROM pg_database WHERE datname = %s"
+    encoding = server.connect("postgres").value(query, name)
+    if encoding is None:
+        return None
+    if encoding != "UTF8":
+        hint = 'Choose another database with "storectl certs --database".'
+        raise CommandError(f'database "{name}" has encoding {encoding}, not UTF8', hint)
+    session = server.connect(name)
+    if session.value("SELECT extversion FROM pg_extension WHERE extname = 'store'") == "0.1":
+        raise CommandError("the extension is at version 0.1", "Run ALTER EXTENSION store UPDATE.")
+    return session
+
+
+def confirm_adoption(server: Server, bundle: Bundle, options: Namespace) -> None:
+    if (server.data / "standby.signal").exists():
+        raise CommandError(f"the server in {server.data} is a standby")
+    session = find_database(server, bundle.database) if server.is_running() else None
+    if session and session.has_extension() and (name := session.status()["name"]) != bundle.name:
+        raise CommandError(f'{server.data} belongs to member "{name}", not "{bundle.name}"')
+    # Debian creates a server when PostgreSQL is installed.  16384 is the first OID of users.
+    if not session or session.value(
+        "SELECT max(oid) >= 16384 FROM (SELECT oid FROM pg_class UNION ALL"
+        " SELECT oid FROM pg_database UNION ALL SELECT oid FROM pg_roles) AS objects"
+    ):
+        confirm(
+            options,
+            f"The existing server in {server.data} will get the cluster's TLS certificate and CA,"
+            f" accept connections on port {bundle.member.port}, and be restarted.",
+        )
+
+
+def pending_restart(server: Server) -> str | None:
+    session = server.connect("postgres")
+    session.rows("TABLE pg_file_settings")  # updates pending_restart in this session
+    query = "SELECT string_agg(name, ', ') FROM pg_settings WHERE pending_restart"
+    names: str | None = session.value(query)
+    return names
+
+
+def enroll(server: Server, bundle: Bundle, options: Namespace) -> None:
+    query = "SELECT string_agg(name, ', ') FROM pg_file_settings WHERE error IS NOT NULL"
+    if names := server.connect("postgres").value(query):
+        path = server.directory / configuration.SETTINGS_FILE
+        raise CommandError(f"invalid value for {names}", f"Correct it with --set, or in {path}.")
+    session = find_database(server, bundle.database)
+    if session is None:
+        create = SQL("CREATE DATABASE {} TEMPLATE template0 ENCODING 'UTF8' LOCALE 'C'")
+        server.connect("postgres").rows(create.format(Identifier(bundle.database)))
+        session = server.connect(bundle.database)
+    enrollment = Enrollment(session, bundle, options)
+    enrollment.survey()
+    enrollment.provision()
+    if options.foreground or not enrollment.awaits_others():
+        wait_for(enrollment.obstacle, math.inf if options.foreground else options.timeout)
+        enrollment.check_same_cluster()
+        waiting, text = {}, f"is ready, and serves etcd clients at {bundle.member.etcd_url}"
+    else:
+        waiting = enrollment.absent
+        text = f'is running, and waits for "storectl init" on {", ".join(waiting)}'
+        for name, reason in waiting.items():
+            if "Connection refused" not in reason:
+                progress(f"{name}: {reason}")
+    result = {"name": bundle.name, "ready": not waiting, "waiting_for": list(waiting)}
+    report(options, result | {"data_directory": server.data}, f'member "{bundle.name}" {text}')
+
+
+def run(options: Namespace) -> Exit:
+    source = Bundle.load(options.bundle)
+    pki.check_member_bundle(source)
+    # Read the bundle now: it may be unreadable once we are the server's owner.
+    contents = {name: (source.directory / name).read_bytes() for name in MEMBER_FILES}
+    authority = pki.read_certificate(source.directory / "ca.crt").subject
+    server = open_server(options.pgdata, options.bindir, source.member.port)
+    bundle = replace(source, directory=server.directory / configuration.CERTIFICATES)
+    files = {bundle.directory / name: content for name, content in contents.items()}
+    files |= configuration.plan(server, bundle, options)
+
+    is_repeat = (server.directory / configuration.SETTINGS_FILE).exists()
+    if is_repeat and pki.read_certificate(bundle.directory / "ca.crt").subject != authority:
+        confirm(options, "The CA differs. The member will reach only members with the new CA.")
+    if not is_repeat and not server.is_new:
+        confirm_adoption(server, bundle, options)
+    configuration.install(server, files)
+
+    if options.foreground:
+        return Supervisor(server, bundle.database).run(lambda: enroll(server, bundle, options))
+    if not server.is_running():
+        progress("starting the server")
+        server.control("start")
+    elif names := pending_restart(server):
+        if is_repeat:
+            confirm(options, f"The server will be restarted to change {names}.")
+        progress("restarting the server")
+        server.control("restart")
+    else:
+        server.control("reload")
+    enroll(server, bundle, options)
+    return Exit.OK

@@ -1,0 +1,152 @@
+"""The configuration of a member: store.conf, a block of pg_hba.conf, and its certificates."""
+
+import os
+import re
+from argparse import Namespace
+from pathlib import Path
+
+from psycopg2.extensions import make_dsn
+
+from storectl.bundle import (
+    ADMIN_ROLE,
+    CERTIFICATE_GROUP,
+    PASSWORD_GROUP,
+    PEER_ROLE,
+    Bundle,
+    host_and_port,
+    is_ip_address,
+)
+from storectl.errors import CommandError
+from storectl.files import write_file
+from storectl.server import Server
+
+SETTINGS_FILE = "store.conf"
+CERTIFICATES = "store-certs"
+HEADER = '# Written by "storectl init", which keeps the settings that you add.\n'
+INCLUDE = f"include '{SETTINGS_FILE}'".encode()
+SETTING = re.compile(r"^[ \t]*([\w.]+)[ \t=]+(?:'((?:[^'\\\n]|''|\\.)*)'|([^\s#']+))", re.M)
+HBA_BLOCK = re.compile(rb"^# BEGIN storectl\n.*?^# END storectl\n", re.M | re.S)
+STORE_WORKERS = 8
+# Creating WAL segments stalls commits, so keep enough of them to recycle.
+WAL_MINIMUM_MB = {"min_wal_size": 2048, "max_wal_size": 4096}
+
+
+def read_settings(path: Path) -> dict[str, str]:
+    text = path.read_text(errors="surrogateescape") if path.exists() else ""
+    return {
+        name.lower(): bare or re.sub(r"['\\](.)", r"\1", quoted)
+        for name, quoted, bare in SETTING.findall(text)
+    }
+
+
+def format_settings(settings: dict[str, str]) -> bytes:
+    escapes = str.maketrans({"'": "''", "\\": "\\\\"})
+    lines = (f"{name} = '{value.translate(escapes)}'\n" for name, value in settings.items())
+    return (HEADER + "".join(lines)).encode(errors="surrogateescape")
+
+
+def add_to_list(items: str, item: str) -> str:
+    present = {part.strip(' "') for part in items.split(",")}
+    return items if present & {item, "*"} else f"{items},{item}".lstrip(",")
+
+
+def initial_settings(server: Server) -> dict[str, str]:
+    """The production settings.  They are written once, so that the operator can change them."""
+    settings = {
+        "max_worker_processes": str(int(server.setting("max_worker_processes")) + STORE_WORKERS),
+        "bgwriter_flush_after": "0",
+    }
+    for name, minimum in WAL_MINIMUM_MB.items():
+        settings[name] = f"{max(minimum, int(server.setting(name)))}MB"
+    sockets = server.setting("unix_socket_directories")
+    if sockets == "/var/run/postgresql" and not os.access(sockets, os.W_OK):
+        settings["unix_socket_directories"] = "/tmp"
+    return settings
+
+
+def network_settings(server: Server, bundle: Bundle, listen: str | None) -> dict[str, str]:
+    member = bundle.member
+    # A machine often resolves its own name to a loopback address, so do not listen on a name.
+    is_specific = is_ip_address(member.host) or member.host == "localhost"
+    listen = listen or (member.host if is_specific else "*")
+    addresses = server.setting("listen_addresses")
+    if not (listen == "127.0.0.1" and "localhost" in addresses):
+        addresses = "*" if listen == "*" else add_to_list(addresses, listen)
+    return {
+        "listen_addresses": addresses,
+        "store.etcd_listen": host_and_port(listen.strip("*"), member.etcd_port),
+        "store.etcd_advertise": member.etcd_url,
+        "store.etcd_client_ca": str(bundle.directory / "ca.crt"),
+    }
+
+
+def required_settings(server: Server, bundle: Bundle) -> dict[str, str]:
+    libraries = server.setting("shared_preload_libraries")
+    return {
+        "shared_preload_libraries": add_to_list(libraries, "store"),
+        "port": str(bundle.member.port),
+        "fsync": "on",
+        "ssl": "on",
+        "ssl_ca_file": str(bundle.directory / "ca.crt"),
+        "ssl_cert_file": str(bundle.directory / "server.crt"),
+        "ssl_key_file": str(bundle.directory / "server.key"),
+        "store.database": bundle.database,
+        "store.node_name": bundle.name,
+        "store.peer_options": make_dsn(**bundle.credentials()),
+    }
+
+
+def hba_block(database: str) -> bytes:
+    return f"""# BEGIN storectl
+hostssl "{database}" {PEER_ROLE},{ADMIN_ROLE} all cert
+host    all {PEER_ROLE},{ADMIN_ROLE} all reject
+hostssl "{database}" +{PASSWORD_GROUP} all scram-sha-256
+hostssl "{database}" +{CERTIFICATE_GROUP} all cert
+# END storectl
+""".encode()
+
+
+def plan(server: Server, bundle: Bundle, options: Namespace) -> dict[Path, bytes]:
+    """Return the configuration files for a bundle that is about to be installed."""
+    path = server.directory / SETTINGS_FILE
+    previous = read_settings(path)
+    if previous.get("store.node_name", bundle.name) != bundle.name:
+        name = previous["store.node_name"]
+        raise CommandError(f'{server.data} belongs to member "{name}", not "{bundle.name}"')
+    wanted = required_settings(server, bundle)
+    if options.listen or not previous or Bundle.load(bundle.directory).member != bundle.member:
+        wanted |= network_settings(server, bundle, options.listen)
+    wanted |= dict(options.set)
+    for name, value in read_settings(server.data / "postgresql.auto.conf").items():
+        if wanted.get(name, value) != value:
+            hint = f"Move it to postgresql.conf, and run ALTER SYSTEM RESET {name}."
+            raise CommandError(f"ALTER SYSTEM overrides the setting {name}", hint)
+    # "storectl member" overrides this one on purpose, because a bundle may be out of date.
+    declared = {"store.initial_cluster": ",".join(member.entry for member in bundle.members)}
+
+    main, hba = server.directory / "postgresql.conf", Path(server.setting("hba_file"))
+    text, rules = main.read_bytes(), hba.read_bytes()
+    return {
+        path: format_settings((previous or initial_settings(server)) | declared | wanted),
+        # The operator may have narrowed the rules.
+        hba: rules if HBA_BLOCK.search(rules) else hba_block(bundle.database) + rules,
+        main: text if INCLUDE in text.splitlines() else text + b"\n" + INCLUDE + b"\n",
+    }
+
+
+def install(server: Server, files: dict[Path, bytes]) -> None:
+    """Write files, and restore them if PostgreSQL rejects the result."""
+    before = {path: path.read_bytes() for path in files if path.exists()}
+    (server.directory / CERTIFICATES).mkdir(mode=0o700, exist_ok=True)
+    try:
+        for path, content in files.items():
+            # postgresql-common reads the settings of all clusters, as any user.
+            write_file(path, content, 0o644 if path.name == SETTINGS_FILE else 0o600)
+        server.setting("port")
+    except (CommandError, OSError):
+        for path in reversed(files):
+            if path in before:
+                write_file(path, before[path])
+            else:
+                path.unlink(missing_ok=True)
+        raise

@@ -1,0 +1,126 @@
+"""Takes a configured, running server into its cluster.
+
+The extension decides whether to found the cluster or to join it.  This module creates the
+extension together with the roles and grants that the other members have, and reports progress.
+"""
+
+import http.client
+import ssl
+from argparse import Namespace
+from contextlib import closing
+
+import psycopg2
+from psycopg2.sql import SQL, Identifier
+
+from storectl import access
+from storectl.bundle import ADMIN_ROLE, CERTIFICATE_GROUP, PASSWORD_GROUP, PEER_ROLE, Bundle
+from storectl.database import Session, describe
+from storectl.errors import CommandError
+from storectl.output import progress
+
+ROLES = {
+    PEER_ROLE: "LOGIN",
+    ADMIN_ROLE: "LOGIN SUPERUSER",
+    CERTIFICATE_GROUP: "NOLOGIN",
+    PASSWORD_GROUP: "NOLOGIN",
+}
+VOTER_STATES = ("leader", "follower", "candidate")
+
+
+def not_ready(session: Session) -> str | None:
+    status = session.status()
+    if status["state"] == "detached":
+        hint = f'Rebuild it with "storectl member replace {status["name"]}".'
+        raise CommandError(status["problem"] or status["message"], hint)
+    if status["status"] != "CRITICAL" and status["state"] in VOTER_STATES:
+        return None
+    copying = session.value(
+        "SELECT 'receiving a snapshot, ' || pg_size_pretty(bytes_done) || ' so far'"
+        " FROM store.progress_copy WHERE direction = 'receiving'"
+    )
+    return str(copying or status["problem"] or status["message"])
+
+
+class Enrollment:
+    def __init__(self, session: Session, bundle: Bundle, options: Namespace) -> None:
+        self.session = session
+        self.bundle = bundle
+        self.options = options
+        self.needs_access = not session.has_extension() or session.status()["state"] == "unjoined"
+        self.donor: Session | None = None  # a voter of the cluster, preferably its leader
+        self.absent: dict[str, str] = {}  # why each of these members does not respond
+
+    def survey(self) -> None:
+        self.donor, self.absent = None, {}
+        for member in self.bundle.members:
+            if member.name == self.bundle.name:
+                continue
+            try:
+                peer = Session(self.bundle.address(member) | self.bundle.credentials())
+                state = peer.status()["state"]
+            except psycopg2.Error as error:
+                self.absent[member.name] = describe(error)
+                continue
+            if state == "leader" or (state in VOTER_STATES and self.donor is None):
+                self.donor = peer
+
+    def provision(self) -> None:
+        """Use one transaction, so that the member never serves without its clients' grants."""
+        session = self.session
+        wanted = []
+        if self.needs_access and self.donor:
+            progress("copying roles and grants from the cluster")
+            wanted = access.export(self.donor)
+            foreign = [row for row in wanted if row["name"] not in ROLES]
+            access.check_role_clashes(session, foreign, self.options)
+        with session.transaction():
+            session.rows("CREATE EXTENSION IF NOT EXISTS store")
+            for role, attributes in ROLES.items():
+                if session.value("SELECT to_regrole(%s)", role) is None:
+                    session.rows(SQL("CREATE ROLE {} {}").format(Identifier(role), SQL(attributes)))
+            # Granting locks tables of the consensus, so do not repeat it on a running member.
+            query = "SELECT has_schema_privilege(%s, 'store', 'USAGE')"
+            if not session.value(query, PASSWORD_GROUP):
+                session.rows("SELECT store.grant_peer(%s)", PEER_ROLE)
+                session.rows("SELECT store.grant_monitor(%s)", PEER_ROLE)
+                # With a privilege, the groups and their members are part of export_access().
+                session.rows(f"GRANT USAGE ON SCHEMA store TO {CERTIFICATE_GROUP},{PASSWORD_GROUP}")
+            if wanted:
+                access.copy(session, wanted, revoke=False)
+                self.needs_access = False
+
+    def awaits_others(self) -> bool:
+        """Tell whether the member cannot become ready before more members are started."""
+        if self.donor is None and self.needs_access:
+            return bool(self.absent)
+        reachable = len(self.bundle.members) - len(self.absent)
+        return reachable <= len(self.absent) and not_ready(self.session) is not None
+
+    def obstacle(self) -> str | None:
+        if self.needs_access:
+            self.survey()
+            if self.donor:
+                self.provision()
+        return not_ready(self.session) or self.endpoint_obstacle()
+
+    def check_same_cluster(self) -> None:
+        if self.donor and self.donor.status()["cluster_id"] != self.session.status()["cluster_id"]:
+            hint = f'To discard its data, run "storectl member replace {self.bundle.name}".'
+            raise CommandError("this server holds another store than the other members", hint)
+
+    def endpoint_obstacle(self) -> str | None:
+        member, files = self.bundle.member, self.bundle.credentials()
+        listen = self.session.value("SHOW store.etcd_listen")
+        if f":{member.etcd_port}" not in listen or "http://" in listen:
+            return None
+        tls = ssl.create_default_context(cafile=files["sslrootcert"])
+        tls.load_cert_chain(files["sslcert"], files["sslkey"])
+        client = http.client.HTTPSConnection(member.host, member.etcd_port, timeout=10, context=tls)
+        try:
+            with closing(client):
+                client.request("GET", "/health")
+                response = client.getresponse()
+                problem = "" if response.status == 200 else response.read().decode(errors="replace")
+        except (OSError, http.client.HTTPException) as error:
+            problem = str(error)
+        return f"{member.etcd_url}/health: {problem}" if problem else None
