@@ -1,40 +1,54 @@
 # Three members: PostgreSQL on ports 5432 to 5434, etcd's API on 2379 to 2381.
+# In this directory:
 #
-#   POSTGRES_PASSWORD=... podman compose -f contrib/container/compose.yaml up
+#   mkdir certs
+#   docker compose run --rm --user "$(id -u)" storectl certs a b c
+#   docker compose up -d
 
-x-member: &member
+x-image: &image
   image: store
   build:
     context: ../..
     dockerfile: contrib/container/Containerfile
+  # Only to read the private keys on the host.  The server runs as postgres.
+  user: root
+
+x-member: &member
+  <<: *image
   restart: unless-stopped
+  environment:
+    STORE_CERTS: /certs
+  shm_size: 256m
+  stop_grace_period: 2m
   healthcheck:
-    test: [CMD, curl, -fsk, "https://localhost:2379/health"]
+    test: [CMD, store-ready]
     interval: 10s
-    start_period: 60s
+    timeout: 8s
+    start_period: 2m
 
 services:
   a:
     <<: *member
     hostname: a
-    environment:
-      POSTGRES_PASSWORD: ${POSTGRES_PASSWORD:?}
     ports: ["127.0.0.1:5432:5432", "127.0.0.1:2379:2379"]
-    volumes: ["a:/var/lib/postgresql/data"]
+    volumes: ["a:/var/lib/postgresql/data", "./certs/a:/certs:ro,z"]
   b:
     <<: *member
     hostname: b
-    environment: &joins
-      POSTGRES_PASSWORD: ${POSTGRES_PASSWORD:?}
-      STORE_JOIN: a
     ports: ["127.0.0.1:5433:5432", "127.0.0.1:2380:2379"]
-    volumes: ["b:/var/lib/postgresql/data"]
+    volumes: ["b:/var/lib/postgresql/data", "./certs/b:/certs:ro,z"]
   c:
     <<: *member
     hostname: c
-    environment: *joins
     ports: ["127.0.0.1:5434:5432", "127.0.0.1:2381:2379"]
-    volumes: ["c:/var/lib/postgresql/data"]
+    volumes: ["c:/var/lib/postgresql/data", "./certs/c:/certs:ro,z"]
+  storectl:
+    <<: *image
+    profiles: [tools]
+    entrypoint: [storectl]
+    environment:
+      STORECTL_CERTS: /certs/admin
+    volumes: ["./certs:/certs:z"]
 
 volumes:
   a:
