@@ -49,6 +49,8 @@ is_deeply(
 	],
 	'DESTDIR has the program, the library, the control file and the scripts');
 
+command_like([ "$root$folder{bindir}/store-etcd", '--version' ],
+	qr/^store-etcd \Q$release\E$/, 'store-etcd reports the version of the extension');
 command_like([ "$root$folder{bindir}/storectl", '--version' ],
 	qr/^storectl \Q$release\E$/, 'storectl runs from DESTDIR');
 command_ok([ "$root$tools/kubernetes/$_", '--help' ], "$_ runs from DESTDIR")
