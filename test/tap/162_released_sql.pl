@@ -125,11 +125,13 @@ sub run_sql_tests
 	system_or_bail('cp', '-R', (map { "$sources/$_" } qw(sql_tests expected examples)), $work);
 	for my $cut (grep { $_->{sign} eq '!' } @corrections)
 	{
+		my ($from, $to) = $cut->{line} =~ / ! (.*) -> (.*)/ or croak "bad input: $cut->{line}";
+
 		for my $file ("$work/sql_tests/sql/$cut->{test}.sql", "$work/expected/$cut->{test}.out")
 		{
 			my $text = slurp_file($file);
 
-			$cut->{used} = $text =~ s/$cut->{pattern}/NULL/ or croak "no match: $cut->{line}";
+			$cut->{used} = $text =~ s/\Q$from\E/$to/ or croak "no match: $cut->{line}";
 			unlink $file;
 			append_to_file($file, $text);
 		}
