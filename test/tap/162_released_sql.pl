@@ -127,6 +127,7 @@ sub run_sql_tests
 	{
 		my ($from, $to) = $cut->{line} =~ / ! (.*) -> (.*)/ or croak "bad input: $cut->{line}";
 
+		s/\\n/\n/g for $from, $to;
 		for my $file ("$work/sql_tests/sql/$cut->{test}.sql", "$work/expected/$cut->{test}.out")
 		{
 			my $text = slurp_file($file);
