@@ -238,7 +238,7 @@ key_range_execute(KeyStore *store, const RangeRequest *request, StringInfo buf, 
 	else
 		key_store_scan(store, &request->range, Max(request->revision, 0), with_values,
 					   collect, &collector);
-	if (collector.next.data != NULL)
+	if (rest != NULL && collector.next.data != NULL)
 		measure_rest(store, &collector, rest);
 	if (collector.uncounted.data != NULL)
 	{
@@ -261,7 +261,7 @@ key_range_execute(KeyStore *store, const RangeRequest *request, StringInfo buf, 
 			response_key(buf, 2, &copy);
 		}
 	}
-	if (collector.next.data == NULL)
+	if (rest == NULL || collector.next.data == NULL)
 		end_range(buf, request, &collector);
 	else
 	{
