@@ -170,3 +170,15 @@ provide_postgresql()
 	fi
 	say "$STORE_CACHE/postgresql-$1/bin/pg_config"
 }
+
+# Print the directory of kube-apiserver, kube-controller-manager and kube-scheduler.
+provide_kubernetes()
+{
+	local program
+
+	if program=$(command -v "${KUBE_APISERVER:-kube-apiserver}"); then
+		dirname "$program"
+	else
+		cached kubernetes install_from_conda kubernetes-server && say "$STORE_CACHE/kubernetes/bin"
+	fi
+}
