@@ -12,6 +12,8 @@
 use strict;
 use warnings;
 
+use Borrowed;
+use EtcdCluster;
 use IPC::Run;
 use Network;
 use PostgreSQL::Test::Cluster;
@@ -25,6 +27,10 @@ my $rate = $ENV{TORTURE_RATE} || 150;
 my @faults = $ENV{TORTURE_FAULTS} ? ('-f', $ENV{TORTURE_FAULTS}) : ();
 my $history = "$PostgreSQL::Test::Utils::tmp_check/torture.history";
 
+my $etcd_clients = 'build/torture_etcd';
+system_or_bail(Borrowed::program('go'), '-C', 'test/torture/etcd', 'build', '-o',
+	"../../../$etcd_clients");
+
 my $network = Network->new($seed);
 
 # What is compacted is said by the nemesis, and not by clocks that jump.
@@ -33,7 +39,8 @@ sub configuration
 	my ($node) = @_;
 
 	return $network->settings($node) . <<"EOC";
-max_connections = 60
+# The proxy reads the members' startup packets.
+store.peer_options = 'user=peer passfile=${\ $node->basedir}/passfile sslmode=disable'
 restart_after_crash = on
 store.request_timeout = '5s'
 store.log_segment_size = '256kB'
@@ -42,12 +49,32 @@ store.history_size = '8GB'
 EOC
 }
 
-my $cluster = StoreCluster->new(shim => 1, conf => \&configuration);
+my $cluster = EtcdCluster->new(shim => 1, conf => \&configuration);
 my @nodes = map { $_->data_dir . '=' . $_->connstr('postgres') . ' user=postgres' } $cluster->nodes;
 my $bindir = $cluster->{nodes}[0]->config_data('--bindir');
 my $output = '';
 
+# Two pairs of certificate and key, for the nemesis to exchange.
+$cluster->certify('spare');
+for my $node ($cluster->nodes)
+{
+	for my $name (qw(server spare))
+	{
+		my $file = $node->data_dir . "/$name.pem";
+
+		append_to_file($file, slurp_file($cluster->file("$name.$_"))) for qw(crt key);
+		chmod 0600, $file;
+	}
+	$cluster->configure($node, map { "ssl_${_}_file = 'server.pem'" } qw(cert key));
+}
+
 $cluster->wait_for_leader;
+my $etcd_log = "$PostgreSQL::Test::Utils::log_path/torture_etcd.log";
+my $etcd = IPC::Run::start(
+	[ $etcd_clients, $seed, $cluster->file('ca.crt'), map { $cluster->url($_) } $cluster->nodes ],
+	'<', \(my $held_open = ''), '>', $etcd_log, '2>&1');
+StoreCluster::poll('the etcd clients', sub { slurp_file($etcd_log) =~ /^started/m });
+
 my $run = IPC::Run::start(
 	[
 		'build/torture', 'run', '-s', $seed, '-t', $seconds, '-r', $rate,
@@ -62,6 +89,12 @@ $_->_update_pid(1) for $cluster->nodes;
 ok($passed, "the judge finds nothing (seed $seed, history $history)")
   or diag(join "\n", grep { /VIOLATION/ } split /\n/, $output);
 like($output, qr/^violations: 0$/m, 'no violations');
+$etcd->finish;
+my $etcd_report = slurp_file($etcd_log);
+note($etcd_report);
+like($etcd_report, qr/^etcd violations: 0$/m, 'nor for etcd clients');
+like($etcd_report, qr/^etcd $_: [1-9]/m, "there were etcd $_")
+  for 'transactions', 'events', 'lease checks', 'locks', 'logins';
 for my $words ('does not fit into shared memory', 'is out of service')
 {
 	note("$words: " . map { slurp_file($_) =~ /$words/g }

@@ -312,6 +312,25 @@ fault_transfer(int node, Random *random)
 	return leader >= 0 && ask(leader, "SELECT 1 FROM store.transfer_leadership()") == 1;
 }
 
+bool
+fault_reload(int node, Random *random)
+{
+	(void) random;
+	return ask(node, "SELECT pg_reload_conf()::integer") == 1;
+}
+
+/* Exchange the server's certificate and key with the spare pair, and sometimes reload. */
+bool
+fault_rotate_certificate(int node, Random *random)
+{
+	int			directory = open(check.nodes[node].folder, O_RDONLY | O_CLOEXEC);
+	bool		done = renameat2(directory, "server.pem", directory, "spare.pem",
+								 RENAME_EXCHANGE) == 0;
+
+	close(directory);
+	return done && (random_one_in(random, 2) || fault_reload(node, random));
+}
+
 /* Say a statement to a node, patiently; the answer is a number, 0 for none. */
 static int64_t
 tell(int node, const char *sql)
@@ -333,35 +352,22 @@ replace(int node, const char *name, int helper, const char *address)
 	int64_t		limit = now_ms() + REPLACE_LIMIT_MS;
 	char		remove_sql[200];
 	char		join_sql[400];
-	bool		removed = false;
-	bool		dropped = false;
 
 	snprintf(remove_sql, sizeof(remove_sql),
 			 "SELECT 1 FROM (SELECT store.remove_member('%s')) r", name);
 	snprintf(join_sql, sizeof(join_sql),
 			 "SELECT 1 FROM (SELECT set_config('store.request_timeout', '40s', false)) s,"
-			 " LATERAL (SELECT store.join('%s')) j", address);
+			 " LATERAL (SELECT store.rejoin('%s')) j", address);
+
+	/* If this fails, store.rejoin() removes the member. */
+	(void) tell(helper, remove_sql);
 	while (now_ms() < limit)
 	{
-		(void) wait_in_phase(PHASE_OVER, 200);
-		if (!removed)
-			removed = tell(helper, remove_sql) == 1;
-		else if (!dropped)
-		{
-			(void) tell(node, "DROP EXTENSION store");
-			dropped = tell(node, "SELECT 1 + count(*) FROM pg_extension"
-						   " WHERE extname = 'store'") == 1;
-		}
-		else if (tell(node, "SELECT count(*) FROM pg_extension WHERE extname = 'store'") == 0)
-			(void) tell(node, "CREATE EXTENSION store");
-		else if (tell(node, join_sql) == 1 ||
-				 tell(node, "SELECT count(*) FROM store.members m, store.status s"
-					  " WHERE m.name = s.name AND m.role = 'voter'"
-					  " AND 1 < (SELECT count(*) FROM store.members)") == 1)
+		if (tell(node, join_sql) == 1)
 			return true;
+		usleep(200 * 1000);
 	}
-	violation("%s could not be replaced: %s", name, !removed ? "it is not removed" :
-			  !dropped ? "its extension is not dropped" : "it does not join");
+	violation("%s could not be replaced", name);
 	return false;
 }
 

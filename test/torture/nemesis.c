@@ -54,6 +54,8 @@ Fault		faults[] = {
 	{"end of links", fault_end_links, 2, 0},
 	{"compaction", fault_compact, 2, 0},
 	{"failing index", fault_index, 2, 0},
+	{"reload", fault_reload, 2, 0},
+	{"certificate rotation", fault_rotate_certificate, 2, 0},
 };
 const int	n_faults = sizeof(faults) / sizeof(faults[0]);
 

@@ -6,6 +6,7 @@
  *	main.c			arguments, phases, what is there at the end, the summary
  *	clients.c		writes and reads, each noted in the history
  *	watchers.c		store.watch(), noted in the history
+ *	etcd/			etcd clients with their own checks, a program of its own
  *	nemesis.c		which fault comes when
  *	faults.c		processes, members, disk, clock
  *	faults_sql.c	what users do to a server: locks, connections, compaction
@@ -108,6 +109,8 @@ extern bool fault_end_raft(int node, Random *random);
 extern bool fault_end_apply(int node, Random *random);
 extern bool fault_restart(int node, Random *random);
 extern bool fault_transfer(int node, Random *random);
+extern bool fault_reload(int node, Random *random);
+extern bool fault_rotate_certificate(int node, Random *random);
 extern bool fault_replace(int node, Random *random);
 extern bool fault_slow_disk(int node, Random *random);
 extern bool fault_broken_disk(int node, Random *random);

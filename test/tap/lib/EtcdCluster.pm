@@ -91,7 +91,7 @@ sub add_server
 	my $conf = sub {
 		my $login = 'user=peer passfile=' . $_[0]->basedir . '/passfile';
 
-		return <<"CONF" . ($params{conf} // '');
+		return <<"CONF" . (ref $params{conf} ? $params{conf}->(@_) : $params{conf} // '');
 max_connections = 60
 ssl = on
 ssl_cert_file = '$directory/server.crt'
