@@ -99,3 +99,10 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t length)
 		free((void *) blocks[--n_blocks]);
 	return 0;
 }
+
+/* There are no memory contexts here. */
+void *
+MemoryContextAlloc(MemoryContext context, Size size)
+{
+	return palloc(size);
+}
