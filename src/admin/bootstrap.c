@@ -190,11 +190,12 @@ bootstrap_probe(const NodeStatus *node, const char *conninfo)
 		return list_make1(probe_node(conninfo));
 	for (uint32 i = 0; i < declared->n_members; i++)
 		probes = lappend(probes, probe_node(declared->members[i].conninfo));
-	for (uint32 i = 0; i < node->n_members && node->n_members > 1; i++)
+	for (uint32 i = 0; i < node->n_members; i++)
 	{
 		const Member *member = &node->members[i].member;
 
-		if (membership_find_name(declared, member->name) == NULL)
+		if (strcmp(member->name, node->name) != 0 &&
+			membership_find_name(declared, member->name) == NULL)
 			probes = lappend(probes, probe_node(member->conninfo));
 	}
 	if (probes == NIL)

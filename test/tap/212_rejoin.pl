@@ -120,6 +120,9 @@ $one->start;
 like(error_of($one, 'SELECT store.rejoin()'), qr/different cluster/, 'a new cluster must be named');
 rejoins($one, 'member of the abandoned cluster, by Raft snapshot', $three);
 
+sql($one, 'SELECT store.leave()');
+rejoins($one, 'removed member that knows only one other');
+
 my $recreate = q{DROP EXTENSION store CASCADE; CREATE EXTENSION store};
 sql($one, 'SELECT store.leave()');
 like(error_of($one, $recreate), qr/will not serve requests/, 'a former member is warned');

@@ -50,7 +50,7 @@ my %FUNCTIONS = (
 	raft_bytes => [ 'identity', q{'{"a": 1}'} ],
 	raft_stream => [ 'peer', undef ],    # gives the connection away
 	grant_added => [ 'warned', q{'none', 'role0'} ],
-	find_garbage => [ 'garbage', q{'{}', 1} ],
+	find_garbage => [ 'garbage', q{'{}', 1, 0} ],
 	snapshot => [ 'read', '', 'partly' ], etcd_snapshot => [ 'keys', 'current_user', 'partly' ],
 	restore_snapshot => [ 'superuser', q{'missing', true} ],
 	restore_index => [ 'trigger', '' ],
