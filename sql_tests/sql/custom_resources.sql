@@ -148,6 +148,8 @@ SELECT pg_temp.patch('{"status": {"hours": 1}}', 'status');
 SELECT pg_temp.patch('{"metadata": {"labels": {"room": "hall"}}}');
 SELECT pg_temp.patch('{"spec": {"parts": [{"id": 1}, {"id": 100}]}}');
 SELECT pg_temp.patch('{"spec": {"watts": 99, "parts": [{"id": 99}]}}');
+SELECT pg_temp.register(jsonb_set(:'loose', '{parts,maxItems}', '1'));
+SELECT pg_temp.patch('{"spec": {"parts": [{"id": 100}, {"id": 1}]}}');
 SELECT pg_temp.patch('{"note": "outside spec"}');
 SELECT op, object #> '{metadata,generation}' FROM store.delete('Lamp', 'old', 'custom');
 SELECT pg_temp.patch('{"metadata": {"finalizers": ["custom.test/b"]}}');

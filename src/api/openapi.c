@@ -430,6 +430,20 @@ check_identities(const ListIndex *index, const PathStep *step, Problems *problem
 	}
 }
 
+/* Tell whether two map lists differ at most in their order. */
+static bool
+has_same_items(const ListIndex *a, const ListIndex *b)
+{
+	if (a->n_items != b->n_items || a->n_sorted != a->n_items || b->n_sorted != b->n_items)
+		return false;
+	for (int i = 0; i < a->n_sorted; i++)
+	{
+		if (!value_equals(&a->items[a->sorted[i]], &b->items[b->sorted[i]]))
+			return false;
+	}
+	return true;
+}
+
 /* Only the items of a map list can be correlated with previous ones, by their keys. */
 static void
 check_list(JsonbContainer *schema, const JsonbValue *value, const JsonbValue *old,
@@ -446,7 +460,11 @@ check_list(JsonbContainer *schema, const JsonbValue *value, const JsonbValue *ol
 	if (keys.kind != LIST_ATOMIC)
 		list_index(&news, &keys, value);
 	if (keys.kind == LIST_MAP && old != NULL && value_is_array(old))
+	{
 		list_index(&olds, &keys, old);
+		if (has_same_items(&olds, &news))
+			return;
+	}
 	check_count(schema, "minItems", "maxItems", list.val.array.nElems, "items", step, problems);
 	check_identities(&news, step, problems);
 	for (int i = 0; items != NULL && i < list.val.array.nElems; i++)
