@@ -29,6 +29,7 @@
 #include "cluster/reserved_connections.h"
 #include "cluster/standing.h"
 #include "common/stats.h"
+#include "etcd_api/methods.h"
 #include "ipc/endpoint_status.h"
 #include "ipc/node_status.h"
 #include "utils/timestamp.h"
@@ -243,10 +244,14 @@ Datum
 store_health(PG_FUNCTION_ARGS)
 {
 	NodeStatus *node = status_copy();
+	const char *alarm;
 	Health		health;
 	Row			row = {0};
 
 	health = judge(node);
+	alarm = strcmp(health.status, "OK") == 0 ? etcd_raised_alarm() : NULL;
+	if (alarm != NULL)
+		health = warning(psprintf("etcd alarm %s refuses writes until it is disarmed", alarm));
 	ask_raft_worker();
 	row_put_text(&row, health.status);
 	row_put_text(&row, health.message);

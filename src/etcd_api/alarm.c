@@ -105,6 +105,14 @@ raised_alarms(void)
 	return alarms;
 }
 
+const char *
+etcd_raised_alarm(void)
+{
+	List	   *alarms = raised_alarms();
+
+	return alarms == NIL ? NULL : type_name(((Alarm *) linitial(alarms))->type);
+}
+
 static bool
 lacks_space(void)
 {

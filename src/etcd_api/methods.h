@@ -44,6 +44,9 @@ extern EtcdExecute etcd_alarm;
 /* Return NULL, or the error by which an alarm refuses the call's command. */
 extern const EtcdError *etcd_check_alarms(EtcdCall *call, bool needs_space);
 
+/* Return the type of an alarm that a client has raised, or NULL. */
+extern const char *etcd_raised_alarm(void);
+
 /* Append the alarms that affect this member to a StatusResponse. */
 extern void etcd_append_alarm_errors(const NodeStatus *node, StringInfo buf);
 
