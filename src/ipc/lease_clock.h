@@ -28,7 +28,10 @@
 #include "common/shared_memory.h"
 #include "common/store.h"
 
-/* Leases beyond this number keep their full TTL until the clock has room. */
+/*
+ * Command version 2 grants no more leases than this, so the number is part of its rules.  Any
+ * excess from version 1 keeps its full TTL until the clock has room.
+ */
 #define LEASE_CLOCK_SIZE		786432
 
 /* Expired leases that may await revocation at a time.  Other writes queue behind them. */

@@ -29,7 +29,7 @@ ERROR_TEXT(ETCD_LEASE_NOT_FOUND, ETCD_NOT_FOUND, "requested lease not found");
 ERROR_TEXT(ETCD_LEASE_EXISTS, ETCD_FAILED_PRECONDITION, "lease already exists");
 ERROR_TEXT(ETCD_LEASE_TTL_TOO_LARGE, ETCD_OUT_OF_RANGE, "too large lease TTL");
 ERROR_TEXT(ETCD_TOO_MANY_LEASES, ETCD_RESOURCE_EXHAUSTED,
-		   "too many leases: the role has reached its limit");
+		   "too many leases: the role or the cluster has reached its limit");
 ERROR_TEXT(ETCD_TOO_LARGE, ETCD_INVALID_ARGUMENT, "request is too large");
 ERROR_TEXT(ETCD_NO_USER, ETCD_INVALID_ARGUMENT, "user name is empty");
 ERROR_TEXT(ETCD_INVALID_TOKEN, ETCD_UNAUTHENTICATED, "invalid auth token");

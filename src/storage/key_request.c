@@ -440,6 +440,8 @@ request_grant(KeyStore *store, Bytes message, StringInfo buf)
 	if (lease_store_count(grant.role) >=
 		(key_store_command(store)->version >= 2 ? ETCD_MAX_LEASES : ETCD_MAX_LEASES_V1))
 		return &ETCD_TOO_MANY_LEASES;
+	if (key_store_command(store)->version >= 2 && lease_store_is_full())
+		return &ETCD_TOO_MANY_LEASES;
 	grant.ttl = Max(grant.ttl, LEASE_MIN_TTL);
 	lease_store_add(&grant, key_store_command(store)->time);
 	response_number(buf, 2, grant.id);

@@ -15,6 +15,7 @@
 
 #include "access/table.h"
 #include "access/tableam.h"
+#include "access/xact.h"
 #include "common/compat.h"
 #include "ipc/lease_clock.h"
 #include "resource/hash.h"
@@ -37,6 +38,7 @@ typedef struct RoleCount
 } RoleCount;
 
 static HTAB *role_counts = NULL;
+static int64 n_all_leases = -1; /* -1: not counted yet */
 static bool known_digested = false;
 
 /* Count the leases with this value in an index, and get a 64-bit column of the last one. */
@@ -168,6 +170,22 @@ lease_store_count(Bytes role)
 	return role_count(role)->n_leases;
 }
 
+bool
+lease_store_is_full(void)
+{
+	if (n_all_leases < 0)
+	{
+		TableReader reader;
+
+		CommandCounterIncrement();
+		table_reader_open(&reader, table_oid("leases"), NULL);
+		for (n_all_leases = 0; table_reader_next(&reader, ForwardScanDirection);)
+			n_all_leases++;
+		table_reader_close(&reader);
+	}
+	return n_all_leases >= LEASE_CLOCK_SIZE;
+}
+
 static void
 insert_row(Datum *values)
 {
@@ -175,6 +193,8 @@ insert_row(Datum *values)
 	bool		isnull[LEASES_COLUMNS] = {false};
 
 	role_count(bytes_from_datum(values[LEASES_ROLE]))->n_leases++;
+	if (n_all_leases >= 0)
+		n_all_leases++;
 	if (is_digested())
 		state_machine_digest_change(0, lease_store_row_digest(values, isnull));
 	lease_clock_start(DatumGetInt64(values[LEASES_ID]), DatumGetInt64(values[LEASES_TTL]));
@@ -200,6 +220,8 @@ delete_row(int64 id, Datum *values)
 	role = bytes_from_datum(values[LEASES_ROLE]);
 	values[LEASES_ROLE] = bytes_to_datum(role);
 	role_count(role)->n_leases--;
+	if (n_all_leases > 0)
+		n_all_leases--;
 	if (is_digested())
 		state_machine_digest_change(lease_store_row_digest(values, isnull), 0);
 	table_writer_settle(slot);

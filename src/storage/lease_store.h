@@ -49,6 +49,9 @@ extern TimestampTz lease_store_granted_at(int64 id);
 /* Count the leases of a role. */
 extern int64 lease_store_count(Bytes role);
 
+/* Tell whether there are as many leases as a leader can expire. */
+extern bool lease_store_is_full(void);
+
 /* Insert or delete a lease. */
 extern void lease_store_add(const GrantRequest *grant, TimestampTz time);
 extern void lease_store_remove(int64 id);

@@ -180,6 +180,9 @@ sub under_load
 	$cluster->wait_ready($_) for $cluster->nodes;
 	resume_sql_watch($node);
 	etcd($node, 'lease/grant', ID => 8, TTL => 86_400);
+	is($cluster->request($_, 'lease/keepalive', { ID => 8 })->{result}{TTL},
+		86_400, "$name: a lease is renewed through " . $_->name)
+	  for $cluster->nodes;
 	etcd($other, 'lease/revoke', ID => 8);
 	is(sql($_, 'SELECT count(*) FILTER (WHERE agrees), max(problem) FROM store.verify()'),
 		'3|', "$name: store.verify() agrees on " . $_->name)
