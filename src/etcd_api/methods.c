@@ -32,7 +32,7 @@ typedef struct EtcdMethod
 	EtcdExecute *execute;		/* NULL: the response is just a header */
 	bool		(*needs_space) (const EtcdRequest *request);	/* NULL: never */
 	Exemption	exempt;
-	bool		(*is_local) (const EtcdRequest *request);	/* needs no quorum; NULL: never */
+	bool		(*is_local) (const EtcdRequest *request);	/* needs no barrier; NULL: never */
 } EtcdMethod;
 
 static const EtcdError *
@@ -126,7 +126,8 @@ static const EtcdMethod methods[] = {
 
 	{"Lease/LeaseGrant", decode_numbers, authorize_grant, etcd_lease_grant, always},
 	{"Lease/LeaseRevoke", decode_numbers, authorize_lease, etcd_lease_revoke},
-	{"Lease/LeaseKeepAlive", decode_numbers, authorize_lease, etcd_lease_keep_alive},
+	{"Lease/LeaseKeepAlive", decode_numbers, authorize_lease, etcd_lease_keep_alive,
+	.is_local = always},
 	{"Lease/LeaseTimeToLive", decode_numbers, authorize_time_to_live, etcd_lease_time_to_live},
 	{"Lease/LeaseLeases", NULL, authorize_read_all, etcd_lease_list},
 

@@ -141,6 +141,12 @@ like(manage('user/add', name => 'x', password => $_), qr/at most 1024 bytes/, 'i
   for 'p' x 1025, "a\0";
 like(manage('role/grant', name => 'low', perm => { key => b64('k' x 300_000) }),
 	qr/at most 256 kB/, 'the size of a role is limited');
+is($leader->safe_psql('postgres', <<'SQL'), 128, 'so are the roles of a user');
+SELECT count(*) FROM generate_series(101, 230) AS i, convert_to(i::text, 'UTF8') AS name
+WHERE CASE WHEN store_internal.etcd_call('Auth/RoleAdd', '\x0a03' || name) IS NOT NULL THEN
+	get_byte(store_internal.etcd_call('Auth/UserGrantRole', '\012\005blank\022\003' || name), 0) = 0
+END
+SQL
 
 # Client certificates, and the calls with which Kamaji manages a tenant.
 $cluster->configure($two, 'store.etcd_client_cert_auth = on', q{store.etcd_anonymous_role = 'app'});
