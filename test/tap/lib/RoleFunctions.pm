@@ -53,6 +53,7 @@ my %FUNCTIONS = (
 	find_garbage => [ 'garbage', q{'{}', 1, 0} ],
 	snapshot => [ 'read', '', 'partly' ], etcd_snapshot => [ 'keys', 'current_user', 'partly' ],
 	restore_snapshot => [ 'superuser', q{'missing', true} ],
+	export_access => [ 'peer', '', 'partly' ],
 	restore_index => [ 'trigger', '' ],
 	guard => [ 'trigger', '' ], restore_policy => [ 'trigger', '' ]);
 
