@@ -228,7 +228,7 @@ process_utility(PlannedStmt *pstmt, const char *queryString, bool readOnlyTree,
 	check_database_statement(stmt);
 
 	/* pg_dump reads this table, and no other of the store. */
-	if (IsA(stmt, CopyStmt) && strstr(queryString, "FROM store.dumped_policies WHERE false"))
+	if (IsA(stmt, CopyStmt) && strstr(queryString, "store.dumped_policies WHERE false"))
 		ereport(WARNING,
 				(errmsg("this dump does not include the store's resources and keys"),
 				 errhint("Back them up with \"storectl snapshot save\".")));

@@ -251,7 +251,7 @@ SQL
 		  grep { $_ != $other } 1 .. 20);
 	is_refused($node, 'mallory', 'RS409', 'messages of an earlier start',
 		doctor($some->(), $START, pack('Q', 1)));
-	my $large = q{SELECT store_internal.raft_receive(repeat('x', 9000000)::bytea);};
+	my $large = q{SELECT store_internal.raft_receive(repeat('x', 17000000)::bytea);};
 	is((StoreCluster::sqlstate($node, $large))[0],
 		'54000', $node->name . ': a message that is too large');
 	is(counted($node, $_->[0]) >= $_->[1] ? 1 : 0, 1, "    $_->[0] is counted")

@@ -155,8 +155,8 @@ is($joined->safe_psql('postgres', 'SELECT count(*) FROM store.verify() WHERE agr
 	2, 'and both verify');
 
 $joined->safe_psql('postgres', 'CREATE INDEX "my INDEX " ON store.resources (generation)');
-$joined->command_checks_all([ 'pg_dump', '-f', "$directory/dump", 'postgres' ],
-	0, [], [qr/does not include/], 'pg_dump warns that it holds no data');
+$joined->command_checks_all([ 'pg_dump', '-v', '-f', "$directory/dump", 'postgres' ],
+	0, [], [qr/does not include/], 'pg_dump --verbose warns that it holds no data');
 $joined->safe_psql('postgres', 'DROP SCHEMA store CASCADE');
 $joined->safe_psql('postgres', slurp_file("$directory/dump"));
 like($joined->safe_psql('postgres', q{SELECT pg_get_indexdef('store."my INDEX "'::regclass)}),
