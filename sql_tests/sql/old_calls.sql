@@ -54,7 +54,9 @@ SELECT store.list_page('Lease', 'old', "limit" => 1,
 	continue => store.list_page('Lease', 'old', "limit" => 1) #>> '{metadata,continue}')
 	#>> '{items,0,metadata,name}' AS second_page;
 SELECT op FROM store.patch('Lease', 'b', '{"spec": {"a": 5}}', 'old');
+-- except by delete, which must be safe to repeat
 SELECT op FROM store.delete('Lease', 'b', 'old');
+SELECT op FROM store.delete('Lease', 'b', 'old', 'v1');
 SELECT store.get('Lease', 'b', 'old', resource_version => :created) ->> 'apiVersion' AS past;
 -- the kind's own group takes precedence
 SELECT op FROM store.put('{"apiVersion": "coordination.k8s.io/v1", "kind": "Lease",

@@ -318,7 +318,8 @@ api_perform_as(FunctionCallInfo fcinfo, Command *command, PerformFlags flags)
 		submit_without_reading(command, (flags & PERFORM_WHOLE) != 0, &answer);
 	if ((flags & PERFORM_UNNAMED) != 0 && answer.op == OUTCOME_NOOP && answer.data == NULL)
 	{
-		if (kind_fall_back(&command->key, KIND_WRITTEN, "sql"))
+		/* A retried delete must not go on to the object of another group. */
+		if (command->op != COMMAND_DELETE && kind_fall_back(&command->key, KIND_WRITTEN, "sql"))
 			return api_perform_as(fcinfo, command, flags);
 		kind_tell_others(&command->key, "sql");
 	}
