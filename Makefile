@@ -108,7 +108,8 @@ endif
 # TAP tests start servers of their own with what is installed in $(bindir).
 # The longest ones come first, so that nobody waits for one of them at the end.
 TAP_LONGEST = $(patsubst %,test/tap/%.pl,093_torture 060_copy 071_amnesia_peers \
-	136_etcd_locks 103_docs 070_amnesia 030_determinism 007_lifecycle 051_membership_refusals)
+	136_etcd_locks 103_docs 070_amnesia 030_determinism 007_lifecycle 051_membership_refusals \
+	160_rolling_upgrade 220_storectl_cluster 211_founding_faults)
 TAP_TESTS_FILES = $(TAP_LONGEST) \
 	$(filter-out $(TAP_LONGEST),$(sort $(wildcard test/tap/*.pl)))
 .PHONY: tap
@@ -166,6 +167,8 @@ help:
 	@echo 'make dear-calls      which calls delay others or take much memory? (MINUTES=n SEED=n)'
 	@echo 'make kubernetes      the commands of doc/kubernetes.md, with a real kube-apiserver'
 	@echo 'make kubernetes-cluster  kubectl while leaders are killed, and SQL beside it'
+	@echo 'make kubernetes-compare  the same CRDs and objects through SQL and kube-apiserver'
+	@echo 'make drill           Kubernetes and Patroni through reloads, restarts and replacements'
 	@echo 'make patroni         Patroni, with the endpoint for its etcd'
 	@echo 'make container       build contrib/container, and run three members of it (as root)'
 	@echo 'make languages       operators and programs in Python, Go, JavaScript and Java'

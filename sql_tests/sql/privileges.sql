@@ -110,6 +110,8 @@ SELECT DISTINCT answers FROM pg_temp.attempts('{nobody, reader, writer}', (
 -- making and mending nodes, and granting, without being a superuser
 SELECT * FROM pg_temp.attempts('{nobody, reader, writer, admin}', ARRAY[
 	$$SELECT store.join('host=nowhere')$$,
+	$$SELECT store.rejoin()$$,
+	$$SELECT store.restore_snapshot('none')$$,
 	$$SELECT store.keep_identity()$$,
 	$$SELECT store.restore_as_new_cluster()$$,
 	$$SELECT store.recover_without_quorum(NULL)$$,
@@ -164,7 +166,7 @@ ANALYZE store.resources, store.raft_log_0;
 SET ROLE regress_store_default;
 SELECT relname AS "shown to a role without a policy", pg_temp.count_rows(oid)
 FROM pg_class WHERE relnamespace = 'store'::regnamespace AND relkind IN ('r', 'v')
-	AND pg_temp.count_rows(oid) > 0 AND relname !~ '^stat|^members$'
+	AND pg_temp.count_rows(oid) > 0 AND relname !~ '^stat|^members$|^member_config$'
 ORDER BY 1;
 SELECT count(*) AS statistics FROM pg_stats WHERE schemaname = 'store';
 -- not by an operator that looks at rows before the view has judged them, either
@@ -185,6 +187,11 @@ SELECT * FROM pg_temp.attempts('{default}', ARRAY[
 	$$SELECT store_internal.raft_digest(1, 1)$$,
 	$$SELECT store_internal.raft_lease(1, 1, false)$$,
 	$$SELECT store_internal.raft_secret()$$,
+	$$SELECT store_internal.raft_probe()$$,
+	$$SELECT store_internal.raft_pledge('a', gen_random_uuid(), gen_random_uuid(), '')$$,
+	$$SELECT store_internal.raft_evict(gen_random_uuid(), 'a', 'b', 'c')$$,
+	$$SELECT store.export_access()$$,
+	$$SELECT store.snapshot()$$,
 	$$SELECT store_internal.raft_client_urls()$$,
 	$$CALL store_internal.raft_stream()$$]);
 -- nor steer the cluster, or make and mend nodes
@@ -252,7 +259,8 @@ WHERE pronamespace::regnamespace::text ~ '^store'
 		'lead', 'list', 'list_page', 'matches', 'patch', 'put', 'register', 'register_schema',
 		'resign', 'take_lease', 'txn', 'update', 'wait_for', 'watch', 'raft_admit', 'raft_bytes',
 		'raft_copy', 'raft_digest', 'raft_identity', 'raft_client_urls', 'raft_lease',
-		'raft_receive', 'raft_secret', 'raft_steer', 'raft_stream')
+		'raft_receive', 'raft_secret', 'raft_steer', 'raft_stream', 'raft_probe', 'raft_pledge',
+		'raft_evict', 'export_access', 'snapshot')
 ORDER BY 1;
 
 -- DROP OWNED takes all of it away

@@ -62,7 +62,8 @@ $cluster->request(
 	$follower, 'kv/put',
 	{
 		key => b64('/registry/pods/shop/web'),
-		value => b64('{"apiVersion":"v1","kind":"Pod","metadata":{"name":"web","namespace":"shop"}}')
+		value =>
+		  b64('{"apiVersion":"v1","kind":"Pod","metadata":{"name":"web","namespace":"shop"}}')
 	});
 my $small = pack 'H*', $follower->safe_psql('postgres', q{SELECT encode(store.snapshot(), 'hex')});
 $cluster->request($follower, 'kv/put', { key => b64("large$_"), value => b64($_ x 200_000) })
