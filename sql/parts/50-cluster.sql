@@ -190,3 +190,11 @@ INSERT INTO store_internal.new_privileges VALUES
 	('monitor', 'EXECUTE ON FUNCTION store.check_members, store_internal.certificates'),
 	('monitor', 'EXECUTE ON FUNCTION store_internal.ask_members, store_internal.compare_members');
 
+COMMENT ON COLUMN store.certificates.setting IS 'setting that names the file';
+COMMENT ON COLUMN store.certificates.file IS 'path of the file';
+COMMENT ON COLUMN store.certificates.subject IS 'subject of the certificate';
+COMMENT ON COLUMN store.certificates.not_after IS 'expiry time of the certificate';
+COMMENT ON COLUMN store.member_config.kind IS 'role, grant or setting';
+COMMENT ON COLUMN store.member_config.name IS 'name of the role or setting';
+COMMENT ON COLUMN store.member_config.value IS 'attribute, membership, privilege or value';
+
