@@ -184,7 +184,12 @@ FROM generate_series(1, 100) AS i, (VALUES
 	('RoleGrantPermission', '\x0a036c6f77120808021201611a0163')) AS valid (method, request)
 SQL
 
+# A member is not ready without the PostgreSQL roles of the others' clients.
 my $late = $cluster->add_server('late');
+$late->safe_psql('postgres',
+	"CREATE ROLE $_ LOGIN PASSWORD 'secret' ROLE endpoint; SELECT store.grant_keys('$_', 'write')")
+  for qw(app operator);
+$late->safe_psql('postgres', q{SELECT store.grant_admin('operator')});
 $cluster->join_node($late, $leader);
 $cluster->start_endpoint($late);
 $cluster->wait_ready($late);
