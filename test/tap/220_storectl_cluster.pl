@@ -183,6 +183,8 @@ serves_clients('a', 'after a wipe');
 # Rebuilding in place
 my $node_id = sql('b', 'SELECT node_id FROM store.status');
 sql('b', 'DROP OWNED BY kube');
+sql('b', 'SELECT store.leave()');
+fails(init('b'), 1, qr/was removed.*member replace b/s, 'init does not revive a removed member');
 fails([ @admin, qw(member replace b) ], 5, qr/discarded/, 'replace needs confirmation');
 succeeds([ @admin, qw(member replace b --yes) ], 'replace in place');
 cmp_ok(sql('b', 'SELECT node_id FROM store.status'), '>', $node_id, 'the member is rebuilt');

@@ -106,10 +106,15 @@ hostssl "{database}" +{CERTIFICATE_GROUP} all cert
 """.encode()
 
 
+def is_configured(server: Server) -> bool:
+    """store.conf alone does not tell, because pg_dropcluster leaves it behind."""
+    return INCLUDE in (server.directory / "postgresql.conf").read_bytes().splitlines()
+
+
 def plan(server: Server, bundle: Bundle, options: Namespace) -> dict[Path, bytes]:
     """Return the configuration files for a bundle that is about to be installed."""
     path = server.directory / SETTINGS_FILE
-    previous = read_settings(path)
+    previous = read_settings(path) if is_configured(server) else {}
     if previous.get("store.node_name", bundle.name) != bundle.name:
         name = previous["store.node_name"]
         raise CommandError(f'{server.data} belongs to member "{name}", not "{bundle.name}"')
@@ -130,7 +135,7 @@ def plan(server: Server, bundle: Bundle, options: Namespace) -> dict[Path, bytes
         path: format_settings((previous or initial_settings(server)) | declared | wanted),
         # The operator may have narrowed the rules.
         hba: rules if HBA_BLOCK.search(rules) else hba_block(bundle.database) + rules,
-        main: text if INCLUDE in text.splitlines() else text + b"\n" + INCLUDE + b"\n",
+        main: text if is_configured(server) else text + b"\n" + INCLUDE + b"\n",
     }
 
 

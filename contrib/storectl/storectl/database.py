@@ -1,6 +1,7 @@
 """Connections to members."""
 
 import os
+import re
 from argparse import Namespace
 from collections.abc import Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor, wait
@@ -16,6 +17,7 @@ from storectl.output import progress, warn
 
 Row = dict[str, Any]
 
+DETACHED = re.compile("this node (is detached|was removed)")
 ADDRESS_OPTIONS = ("host", "hostaddr", "port", "dbname")
 
 
@@ -103,7 +105,11 @@ class Session:
         return bool(self.rows("SELECT 1 FROM pg_extension WHERE extname = 'store'"))
 
     def status(self) -> Row:
-        return self.rows("SELECT s.*, h.* FROM store.status s, store.health() h")[0]
+        (row,) = self.rows("SELECT s.*, h.* FROM store.status s, store.health() h")
+        # The view also says "detached" while the workers restart, as they do during a join.
+        if row["state"] == "detached" and not DETACHED.search(row["problem"] or ""):
+            row["state"] = "starting"
+        return row
 
     def members(self) -> list[Row]:
         return self.rows(

@@ -14,9 +14,9 @@ from psycopg2.sql import SQL, Identifier
 
 from storectl import access
 from storectl.bundle import ADMIN_ROLE, CERTIFICATE_GROUP, PASSWORD_GROUP, PEER_ROLE, Bundle
-from storectl.database import Session, describe
+from storectl.database import Row, Session, describe
 from storectl.errors import CommandError
-from storectl.output import progress
+from storectl.output import progress, wait_for
 
 ROLES = {
     PEER_ROLE: "LOGIN",
@@ -46,12 +46,23 @@ class Enrollment:
         self.session = session
         self.bundle = bundle
         self.options = options
-        self.needs_access = not session.has_extension() or session.status()["state"] == "unjoined"
+        self.needs_access = not session.has_extension() or self.settled_state() == "unjoined"
         self.donor: Session | None = None  # a voter of the cluster, preferably its leader
         self.absent: dict[str, str] = {}  # why each of these members does not respond
 
+    def settled_state(self) -> str:
+        status: Row = {}
+
+        def starting() -> str | None:
+            status.update(self.session.status())
+            return status["message"] if status["state"] == "starting" else None
+
+        wait_for(starting, self.options.timeout)
+        return str(status["state"])
+
     def survey(self) -> None:
         self.donor, self.absent = None, {}
+        states = set()
         for member in self.bundle.members:
             if member.name == self.bundle.name:
                 continue
@@ -61,8 +72,11 @@ class Enrollment:
             except psycopg2.Error as error:
                 self.absent[member.name] = describe(error)
                 continue
+            states.add(state)
             if state == "leader" or (state in VOTER_STATES and self.donor is None):
                 self.donor = peer
+        if not self.absent and states <= {"unjoined"}:
+            self.needs_access = False  # a new cluster has nothing to copy
 
     def provision(self) -> None:
         """Use one transaction, so that the member never serves without its clients' grants."""
@@ -87,7 +101,8 @@ class Enrollment:
                 session.rows(f"GRANT USAGE ON SCHEMA store TO {CERTIFICATE_GROUP},{PASSWORD_GROUP}")
             if wanted:
                 access.copy(session, wanted, revoke=False)
-                self.needs_access = False
+        if wanted:
+            self.needs_access = False
 
     def awaits_others(self) -> bool:
         """Tell whether the member cannot become ready before more members are started."""
@@ -97,11 +112,17 @@ class Enrollment:
         return reachable <= len(self.absent) and not_ready(self.session) is not None
 
     def obstacle(self) -> str | None:
-        if self.needs_access:
-            self.survey()
-            if self.donor:
+        try:
+            if self.needs_access:
+                self.survey()
+            if self.needs_access and self.donor:
                 self.provision()
-        return not_ready(self.session) or self.endpoint_obstacle()
+            return not_ready(self.session) or self.endpoint_obstacle()
+        except psycopg2.Error as error:
+            # Joining truncates the store's tables under our statements, and a donor may fail.
+            if self.session.connection.closed:
+                raise
+            return describe(error)
 
     def check_same_cluster(self) -> None:
         if self.donor and self.donor.status()["cluster_id"] != self.session.status()["cluster_id"]:

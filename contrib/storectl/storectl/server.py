@@ -144,6 +144,11 @@ def open_server(data: Path | None, bindir: Path | None, port: int) -> Server:
     for line in execute("pg_lsclusters", "--no-header").splitlines() if is_debian else []:
         version, name, its_port, _, _, its_data, *_ = line.split()
         if Path(its_data) == data or (data is None and its_port == str(port)):
+            # After the loss of its disk, a cluster still has its configuration in /etc.
+            if not Path(its_data, "PG_VERSION").exists():
+                open_directory(Path(its_data), DEBIAN_ROOT / version / "bin")
+                for unused in ("postgresql.conf", "pg_hba.conf", "pg_ident.conf"):
+                    Path(its_data, unused).unlink()
             return open_debian(version, name, is_new=False)
     if data is not None:
         return open_directory(data, bindir)

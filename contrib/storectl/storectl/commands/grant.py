@@ -99,8 +99,8 @@ def create_role(session: Session, name: str, verifier: str | None) -> None:
 def run(options: Namespace) -> Exit:
     query, values = statement(options)
     entry = connect(options)
-    if entry.status()["state"] in ("unjoined", "detached"):
-        raise CommandError("this node is not a member of a cluster", code=Exit.UNAVAILABLE)
+    if entry.status()["state"] in ("starting", "unjoined", "detached"):
+        raise CommandError("this node is not an active member", code=Exit.UNAVAILABLE)
     sessions, unreachable = entry.to_all_members()
     if unreachable and not options.allow_partial:
         hint = "Nothing was changed. Use --allow-partial to change the other members."

@@ -132,7 +132,7 @@ def run(options: Namespace) -> Exit:
     files = {bundle.directory / name: content for name, content in contents.items()}
     files |= configuration.plan(server, bundle, options)
 
-    is_repeat = (server.directory / configuration.SETTINGS_FILE).exists()
+    is_repeat = configuration.is_configured(server)
     if is_repeat and pki.read_certificate(bundle.directory / "ca.crt").subject != authority:
         confirm(options, "The CA differs. The member will reach only members with the new CA.")
     if not is_repeat and not server.is_new:
