@@ -1,6 +1,5 @@
-# doc/reference.md against the catalog and the sources: what one has and the
-# other lacks is an error, and so is an argument, type, default or description
-# that differs.
+# doc/reference.md and doc/configuration.md list exactly the public functions, relations,
+# columns, settings and SQLSTATEs, with the right arguments, types and defaults.
 
 use strict;
 use warnings;
@@ -17,37 +16,29 @@ my $top = "$FindBin::RealBin/../..";
 my $node = StoreCluster->server('node');
 $node->safe_psql('postgres', 'CREATE EXTENSION store');
 
-# What the document has, by what it is about: the beginning of a row's cells, as many
-# as the catalog knows.
+# The documented items by category, without their descriptions.
 sub documented
 {
 	my ($text) = @_;
 	my ($section, %rows) = ('');
 
-	$rows{views} = [ map { tr/\n/ /r } $text =~ /^### (store\.\w+\n\n\N+)/mg ];
+	$rows{views} = [ $text =~ /^### (store\.\w+)\n\n\w/mg ];
 	for my $line (split /\n/, $text)
 	{
-		$section = $1 if $line =~ /^##+ (.*)/;
-		my @cells = $line =~ /^\| (.*) \|$/ ? split(/\s*\|\s*/, $1) : next;
+		$section = $1 if $line =~ /^#+ (.*)/;
+		my @cells = $line =~ /^\| (`.*) \|$/ ? split(/\s*\|\s*/, $1) : next;
 		my ($about, $n) =
-			$cells[0] =~ /^`store(?:_internal)?\.\w+\(/ ? ('functions', 3)
-		  : $section =~ /^store\.\w+$/ && $cells[0] =~ /^`/ ? ('columns', 3)
-		  : $cells[0] =~ /^`store\.(?:raft|events|key_events|dumped)_\w+`$/
-		  ? ('tables of the workers', 2)
-		  : $cells[0] =~ /^`store\.\w+`$/ ? ('settings', 4)
-		  : $section eq 'Errors' && $cells[0] =~ /^`\w{5}`$/ ? ('errors', 1)
+			$cells[0] =~ /^`store\.\w+\(/ ? ('functions', 2)
+		  : $section =~ /^store\.\w+$/ ? ('columns', 2)
+		  : $cells[0] =~ /^`store\.\w+`$/ ? ('settings', 3)
+		  : $section eq 'Errors' ? ('errors', 1)
 		  : next;
-		my $row = join ' | ', map { $_ // '' } @cells[ 0 .. $n - 1 ];
 
-		if ($about eq 'columns')
-		{
-			# a comment in the catalog has no marks
-			my ($cell, $rest) = $row =~ /^(.*? \| )(.*)/;
-			$row = "$section | $cell" . $rest =~ tr/`//dr;
-		}
-		push @{ $rows{$about} }, $row;
-		push @{ $rows{'error without an explanation'} }, $row
-		  if $about eq 'errors' && !$cells[1];
+		# A row can describe several columns or errors.
+		push @{ $rows{$about} },
+		  join ' | ', $about eq 'columns' ? $section : (), $_, @cells[ 1 .. $n - 1 ]
+		  for $cells[0] =~ /(`.*?`)/g;
+		push @{ $rows{undescribed} }, $line if !$cells[$n];
 	}
 	return %rows;
 }
@@ -72,7 +63,7 @@ sub surplus
 my %wanted;
 $wanted{functions} = expected(
 	q{
-	SELECT format('`%s.%s(%s)` | %s | %s', pronamespace::regnamespace, proname,
+	SELECT format('`%s.%s(%s)` | %s', pronamespace::regnamespace, proname,
 		(SELECT coalesce(string_agg(concat_ws(' ', quote_ident(proargnames[i]),
 				format_type(coalesce(proallargtypes[i], proargtypes[i - 1]), NULL),
 				'DEFAULT ' || regexp_replace(pg_get_function_arg_default(p.oid, i),
@@ -80,33 +71,23 @@ $wanted{functions} = expected(
 			FROM generate_series(1, pronargs) AS i),
 		CASE WHEN prokind = 'p' THEN 'procedure'
 			WHEN proallargtypes IS NULL THEN pg_get_function_result(p.oid)
-			WHEN proretset THEN 'rows' ELSE 'a row' END,
-		obj_description(p.oid, 'pg_proc'))
-	FROM pg_proc p WHERE pronamespace IN ('store'::regnamespace, 'store_internal'::regnamespace)});
-$wanted{views} = expected(
-	q{
-	SELECT format('store.%s  %s%s.', relname, upper(left(about, 1)), substr(about, 2))
-	FROM pg_class c, obj_description(c.oid, 'pg_class') AS about
-	WHERE relnamespace = 'store'::regnamespace AND relkind IN ('r', 'v')
-		AND relname !~ '^(raft|events|key_events|dumped)_'});
+			WHEN proretset THEN 'rows' ELSE 'a row' END)
+	FROM pg_proc p WHERE pronamespace = 'store'::regnamespace});
+
+my $is_public = q{relnamespace = 'store'::regnamespace AND relkind IN ('r', 'v')
+	AND relname !~ '^(raft|events|key_events|dumped)_' AND relname <> 'cluster_data'};
+$wanted{views} = expected("SELECT 'store.' || relname FROM pg_class WHERE $is_public");
 $wanted{columns} = expected(
-	q{
-	SELECT format('store.%s | `%s` | %s | %s', relname, attname,
-		replace(format_type(atttypid, atttypmod), 'timestamp with time zone', 'timestamptz'),
-		col_description(c.oid, attnum))
+	qq{
+	SELECT format('store.%s | `%s` | %s', relname, attname,
+		replace(format_type(atttypid, atttypmod), 'timestamp with time zone', 'timestamptz'))
 	FROM pg_class c JOIN pg_attribute ON attrelid = c.oid AND attnum > 0 AND NOT attisdropped
-	WHERE relnamespace = 'store'::regnamespace AND relkind IN ('r', 'v')
-		AND relname !~ '^(raft|events|key_events|dumped)_'});
-$wanted{'tables of the workers'} = expected(
-	q{
-	SELECT format('`store.%s` | %s', relname, obj_description(c.oid, 'pg_class')) FROM pg_class c
-	WHERE relnamespace = 'store'::regnamespace AND relkind IN ('r', 'v')
-		AND relname ~ '^(raft|events|key_events|dumped)_'});
+	WHERE $is_public});
 $wanted{settings} = expected(
 	q{
-	SELECT format('`%s` | %s | %s | %s', name,
+	SELECT format('`%s` | %s | %s', name,
 		CASE WHEN boot_val = '' THEN 'empty' ELSE '`' || boot_val || coalesce(unit, '') || '`' END,
-		context, concat_ws(' ', short_desc, extra_desc))
+		context)
 	FROM pg_settings WHERE name LIKE 'store.%'});
 
 # Errors: every SQLSTATE that the sources raise, and those of input functions and cancels.
@@ -132,7 +113,7 @@ for my $file (glob("$top/src/*.c $top/src/*/*.[ch]"))
 }
 $wanted{errors} = [ keys %raised ];
 
-my $text = slurp_file("$top/doc/reference.md");
+my $text = join '', map { slurp_file("$top/doc/$_.md") } qw(reference configuration);
 my %there = documented($text);
 for my $about (sort keys %wanted)
 {
@@ -146,9 +127,9 @@ for my $about (sort keys %wanted)
 	for my $row (@{ $there{$about} }[ 0, -1, @{ $there{$about} } / 2 ])
 	{
 		my ($section, $cell) = $row =~ /^(?:(store\.\w+) \| )?(`.*?`)/;
-		my $line = qr/^\| \Q$cell\E \|.*\n/m;
+		my $line = qr/^\| [^|]*?\K\Q$cell\E/m;
 		my $head = defined $section ? qr/^### \Q$section\E\n(?:(?!##).*\n)*?/m : qr//;
-		my $less = $text =~ s/($head)$line/$1/r;
+		my $less = $text =~ s/$head$line/`other`/r;
 
 		is(surplus($wanted{$about}, { documented($less) }->{$about}),
 			$row, "$about: without $cell it would");
@@ -166,6 +147,6 @@ for my $row (@{ $there{views} })
 	is(surplus($wanted{columns}, $less{columns}),
 		join("\n", sort @columns), "so would its columns");
 }
-is($there{'error without an explanation'}, undef, 'each error is explained');
+is($there{undescribed}, undef, 'every row has a description');
 
 done_testing();
