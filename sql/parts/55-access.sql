@@ -32,9 +32,10 @@ CREATE VIEW store_internal.granted_roles WITH (security_barrier) AS
 COMMENT ON VIEW store_internal.granted_roles IS
 	'roles with access to the store, except superusers, to be copied to another member';
 
+-- VOLATILE, because joining truncates store.raft_state, which an older snapshot then sees empty.
 CREATE FUNCTION store.export_access(OUT kind text, OUT name text, OUT statement text, OUT undo text)
 RETURNS SETOF record
-LANGUAGE plpgsql STABLE
+LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 SET jit = off
 SET timezone = 'UTC'
