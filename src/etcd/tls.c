@@ -257,18 +257,23 @@ tls_read_identity(SSL *ssl, char **role)
 	X509	   *certificate = SSL_get_peer_certificate(ssl);
 	const char *prefix = is_certificate_required ? ETCD_CERTIFICATE_PREFIX : "";
 	X509_NAME  *subject;
+	X509_NAME_ENTRY *entry;
+	unsigned char *utf8 = NULL;
 	char	   *name;
 	int			length;
 
 	if (certificate == NULL)
 		return true;
 	subject = X509_get_subject_name(certificate);
-	length = X509_NAME_get_text_by_NID(subject, NID_commonName, NULL, 0);
-	if (length < 0)
-		length = 0;
-	*role = allocate(strlen(prefix) + (size_t) length + 1);
+	entry = X509_NAME_get_entry(subject, X509_NAME_get_index_by_NID(subject, NID_commonName, -1));
+
+	/* Another encoding would fail the statement that this client shares with others. */
+	length = entry != NULL ? ASN1_STRING_to_UTF8(&utf8, X509_NAME_ENTRY_get_data(entry)) : 0;
+	*role = allocate(strlen(prefix) + (length > 0 ? (size_t) length : 0) + 1);
 	name = stpcpy(*role, prefix);
-	X509_NAME_get_text_by_NID(subject, NID_commonName, name, length + 1);
+	if (length > 0)
+		memcpy(name, utf8, (size_t) length + 1);
+	OPENSSL_free(utf8);
 	X509_free(certificate);
 
 	/* An embedded NUL or a reserved prefix would claim an identity that the CA did not sign. */

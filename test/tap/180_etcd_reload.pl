@@ -170,6 +170,14 @@ revoke('ca', 'middle');
 trust(qw(ca.crt middle.crt ca.crl middle.crl));
 is(put(as => 'kept'), 'no response', 'a root can revoke an intermediate CA in the same file');
 
+{
+	local $ENV{OPENSSL_CONF} = path('bmp.cnf');
+	append_to_file($ENV{OPENSSL_CONF},
+		"[req]\nstring_mask = MASK:0x800\ndistinguished_name = dn\n[dn]\n");
+	$cluster->certify('bmp', common_name => 'app');
+}
+is(put(as => 'bmp'), 'ok', 'a common name is converted to UTF-8');
+
 $cluster->certify('prefixed', common_name => 'cert:app');
 is(put(as => 'prefixed'), 'no response', 'a common name with a reserved prefix is rejected');
 
