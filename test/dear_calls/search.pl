@@ -416,7 +416,7 @@ my ($model) = $processors =~ /^model name\s*: (.*)/m;
 my ($system) = slurp_file('/etc/os-release') =~ /^PRETTY_NAME="(.*)"/m;
 my ($load) = split ' ', slurp_file('/proc/loadavg');
 my $commit = $ENV{DEAR_COMMIT} || 'unknown';
-my $result = "test/results/dear-calls-$commit.txt";
+my $result = "$PostgreSQL::Test::Utils::log_path/dear-calls.txt";
 
 unlink $result;
 append_to_file($result, join("\n",

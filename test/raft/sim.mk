@@ -100,7 +100,7 @@ endif
 
 raft-coverage: $(RAFT_SIM_O)
 
-# An hour of new seeds; the figures of the last one are in test/results.
+# An hour of new seeds.
 SOAK_SECONDS ?= 3600
 SOAK_FIRST ?= 1000000
 
