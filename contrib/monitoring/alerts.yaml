@@ -25,7 +25,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }}: members of the store have come to different states"
-          description: "store.status.problem names them; doc/operations.md, Divergence, says what to do."
+          description: "store.status.problem names them; doc/disaster-recovery.md says what to do."
       - alert: StoreNoLeader
         expr: sum(store_raft_is_leader) == 0
         for: 30s

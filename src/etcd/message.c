@@ -353,11 +353,11 @@ static const struct
 	const char *path;
 	const char *substitute;
 } substitutes[] = {
-	{"/etcdserverpb.Cluster/MemberAdd", "not by clients: a server enters by store.join()"},
-	{"/etcdserverpb.Cluster/MemberRemove", "not by clients: use store.remove_member()"},
-	{"/etcdserverpb.Cluster/MemberUpdate", "not by clients: use the setting store.advertise"},
-	{"/etcdserverpb.Cluster/MemberPromote", "not by clients: learners become voters by themselves"},
-	{"/etcdserverpb.Maintenance/Downgrade", "not here: the version is that of the extension"},
+	{"/etcdserverpb.Cluster/MemberAdd", "MemberAdd is not supported; call store.join() on the new server"},
+	{"/etcdserverpb.Cluster/MemberRemove", "MemberRemove is not supported; call store.remove_member()"},
+	{"/etcdserverpb.Cluster/MemberUpdate", "MemberUpdate is not supported; set store.advertise"},
+	{"/etcdserverpb.Cluster/MemberPromote", "MemberPromote is not supported; learners are promoted automatically"},
+	{"/etcdserverpb.Maintenance/Downgrade", "Downgrade is not supported"},
 };
 
 const char *

@@ -1,5 +1,5 @@
 # guide.sh
-#	  What the comments of doc/kubernetes.md call, besides docs.sh.
+#	  What the comments of doc/kubernetes.md and doc/migration.md call, besides docs.sh.
 #
 # Sourced by the script that is made of the document.
 #
@@ -11,64 +11,37 @@ for name in kube-apiserver kubectl etcd etcdctl; do
 	cat >"$HOME/bin/$name" <<-WRAPPER
 		#!/bin/sh
 		exec unshare -rm sh -c 'mount --bind "$HOME/etc.hosts" /etc/hosts && exec "\$0" "\$@"' \\
-			$(command -v "$name") "\$@"
+			$(type -P "$name") "\$@"
 	WRAPPER
 done
 chmod +x "$HOME"/bin/*
 export KUBECONFIG=$HOME/config
 
-# Sign a certificate for each name, as the document does.
-certify()
-{
-	local name
-
-	for name; do
-		openssl req -newkey rsa:2048 -noenc -subj "/CN=$name" -keyout "$name.key" -out "$name.csr"
-		openssl x509 -req -in "$name.csr" -CA ca.crt -CAkey ca.key -CAcreateserial \
-			-extfile <(echo "subjectAltName=DNS:$name") -out "$name.crt"
-	done 2>/dev/null
-}
-
-# Configure these servers as the document says, and give them the role "kube".
-serve_etcd()
-{
-	local name
-
-	for name; do
-		cp ca.crt "$name.crt" "$name.key" "$name"
-		chmod 600 "$name/$name.key"
-		cat >>"$name/postgresql.conf" <<-CONF
-			ssl = on
-			ssl_cert_file = '$name.crt'
-			ssl_key_file = '$name.key'
-			store.etcd_listen = '$name:2379'
-			store.etcd_client_ca = 'ca.crt'
-			unix_socket_directories = '$HOME/$name'
-		CONF
-		pg_ctl -D "$name" -l "$name.log" -w -s restart
-	done
-	for name; do
-		until_true is_healthy "https://$name:2379"
-	done
-}
-
-is_healthy()
-{
-	curl -s -f --cacert ca.crt "$1/health" >/dev/null
-}
+# The configuration of kube-apiserver and kubectl that does not concern etcd.
+openssl genrsa -out accounts.key
+echo "$(openssl rand -hex 16),admin,1,system:masters" >tokens
+OTHER_FLAGS="--bind-address=$(address_of new) --service-cluster-ip-range=10.96.0.0/16
+	--service-account-issuer=https://kubernetes --service-account-key-file=accounts.key
+	--service-account-signing-key-file=accounts.key --token-auth-file=tokens
+	--authorization-mode=RBAC --cert-dir=certificates
+	--advertise-address=$(address_of new) --endpoint-reconciler-type=none"
+kubectl config set-cluster store --server="https://$(address_of new):6443" \
+	--certificate-authority=certificates/apiserver.crt
+kubectl config set-credentials admin --token="$(cut -d, -f1 tokens)"
+kubectl config set-context store --cluster=store --user=admin
+kubectl config use-context store
 
 is_ready()
 {
 	[ "$(kubectl get --raw /readyz 2>/dev/null)" = ok ]
 }
 
-# Start kube-apiserver as the document does, with these flags.
+# start_kubernetes ROLE FLAG...: start kube-apiserver with the certificate of a role.
 start_kubernetes()
 {
-	kube-apiserver "$@" --service-cluster-ip-range=10.96.0.0/16 \
-		--service-account-issuer=https://kubernetes --service-account-key-file=accounts.key \
-		--service-account-signing-key-file=accounts.key --token-auth-file=tokens \
-		--authorization-mode=RBAC --cert-dir=certificates &
+	# shellcheck disable=SC2086
+	kube-apiserver $OTHER_FLAGS --etcd-cafile=certs/ca.crt --etcd-certfile="certs/$1/client.crt" \
+		--etcd-keyfile="certs/$1/client.key" "${@:2}" &
 	until_true is_ready
 }
 

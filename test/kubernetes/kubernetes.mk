@@ -6,7 +6,8 @@
 
 .PHONY: kubernetes kubernetes-cluster
 kubernetes:
-	$(MAKE) tap PROVE_TESTS='test/tap/103_docs.pl :: doc/kubernetes.md' PROVE_FLAGS=--verbose
+	$(MAKE) tap PROVE_TESTS='test/tap/103_docs.pl :: doc/kubernetes.md doc/migration.md' \
+		PROVE_FLAGS=--verbose
 
 kubernetes-cluster:
 	$(MAKE) tap PROVE_TESTS=test/kubernetes/cluster.pl PROVE_FLAGS=--verbose

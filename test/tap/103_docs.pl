@@ -3,10 +3,11 @@
 # A block of code is fenced and says what it is: sh and sql are run, one after the
 # other, by one shell for each document; so are programs in the languages that are named
 # in LANGUAGES (python); conf, text and others are no commands.
-# Two kinds of comments, which a reader does not see, go before a block:
+# These comments, which a reader does not see, go before a block:
 #
 #   <!-- test: SHELL -->        run this first; "use b" lets SQL go to host b
 #   <!-- not run: REASON -->    the next block is shown only
+#   <!-- output -->             the previous block must print the next one
 #   <!-- needs: PROGRAMS -->    the document is run only if it is asked for by name
 #
 # Hosts a to f, old and new have addresses of their own on the loopback device; nss_wrapper
@@ -21,6 +22,7 @@ use lib "$FindBin::RealBin/lib";
 
 use Borrowed;
 use File::Basename;
+use POSIX ();
 use PostgreSQL::Test::Cluster;
 use PostgreSQL::Test::Utils;
 use Test::More;
@@ -31,11 +33,11 @@ my $nss_wrapper = Borrowed::library('libnss_wrapper.so');
 my @documents = @ARGV ? @ARGV : map { s{^\Q$top\E/}{}r }
   ("$top/README.md", sort glob("$top/doc/*.md $top/contrib/*/README.md"));
 
-# What there is to do in a document: [kind, line, text].
+# What there is to do in a document: [kind, line, text, expected output].
 sub steps
 {
 	my ($document) = @_;
-	my ($kind, $line, $text, $reason, @steps);
+	my ($kind, $line, $text, $reason, $is_output, @steps);
 	my $number = 0;
 
 	for (split /^/, slurp_file("$top/$document"))
@@ -48,6 +50,8 @@ sub steps
 			$kind = 'not run' if defined $reason;
 			push @steps, [ $kind, $line, $kind eq 'not run' ? $reason : $text ]
 			  if $kind =~ /^(?:sh|sql|python|go|js|java|not run)$/;
+			$steps[-1][3] = $text if $is_output;
+			undef $is_output;
 			undef $kind;
 			undef $reason;
 		}
@@ -55,6 +59,7 @@ sub steps
 		elsif (/^```(\S+)/) { ($kind, $line, $text) = ($1, $number, '') }
 		elsif (/^<!-- needs: (.*) -->$/) { push @steps, [ 'needs', $number, $1 ] }
 		elsif (/^<!-- test: (.*) -->$/) { push @steps, [ 'test', $number, "$1\n" ] }
+		elsif (/^<!-- output -->$/) { $is_output = 1 }
 		elsif (/^<!-- not run: (.*) -->$/) { $reason = $1 }
 	}
 	return @steps;
@@ -75,8 +80,44 @@ local $ENV{PGPORT} = PostgreSQL::Test::Cluster::get_free_port();
 # a slow machine may take longer to elect a leader than people wait for
 local $ENV{PGOPTIONS} = '-c store.request_timeout=60s';
 local $ENV{SOURCES} = $top;
+
+# All servers are copies of one data directory.
+local $ENV{TEMPLATE} = PostgreSQL::Test::Utils::tempdir() . '/template';
+append_to_file("$ENV{TEMPLATE}.password", "not-a-secret\n");
+system_or_bail('initdb', '-D', $ENV{TEMPLATE}, "--pwfile=$ENV{TEMPLATE}.password",
+	qw(--auth-local=peer --auth-host=scram-sha-256 -E UTF8 --locale=C.UTF-8 -N));
+append_to_file("$ENV{TEMPLATE}/postgresql.conf", "shared_buffers = 32MB\n");
+
 my @hosts = ('a' .. 'f', 'old', 'new');
-my $network = join '.', 127, map { 1 + int rand 254 } 1 .. 2;
+my ($network, $subnet) = ('127.' . (1 + int rand 254), int rand 200);
+
+# Documents mostly wait for elections, so several run at once, each in its own subnet.
+my $max_running = 3;
+my %running;
+
+# Wait for a document to end, and report its steps.
+sub finish_one
+{
+	my $pid = wait;
+	my $failed = $? != 0;
+	my ($document, $log, @run) = @{ delete $running{$pid} };
+	my $output = slurp_file($log);
+
+	my ($before, %output) = split /^## (\d+)\n/m, $output;
+	my @reached = grep { exists $output{ $_->[1] } } @run;
+	for my $step (@run)
+	{
+		my ($kind, $line, undef, $expected) = @$step;
+		my $is_well = exists $output{$line} && !($failed && $step == $reached[-1]);
+
+		next if $kind eq 'test' && $is_well;
+		ok($is_well, "$document:$line: $kind")
+		  or diag($output{$line} // ($before || 'not reached'));
+		like($output{$line} =~ s/ +$//gmr, qr/^\Q$expected\E/m, "$document:$line: output")
+		  if $is_well && defined $expected;
+	}
+	return;
+}
 
 for my $document (@documents)
 {
@@ -99,30 +140,21 @@ for my $document (@documents)
 
 	my $folder = PostgreSQL::Test::Utils::tempdir_short;
 	my $script = "$folder/script";
-	my $log = $document =~ s/\W/_/gr;
-	my $output = '';
+	my $log = "$PostgreSQL::Test::Utils::log_path/" . $document =~ s/\W/_/gr . '.log';
 
+	$subnet++;
 	local $ENV{HOME} = $folder;
 	local $ENV{NSS_WRAPPER_HOSTS} = "$folder/hosts";
 	append_to_file($ENV{NSS_WRAPPER_HOSTS},
-		join('', map { "$network." . ($_ + 1) . " $hosts[$_]\n" } 0 .. $#hosts));
-	append_to_file($script, join '', ". $top/test/tap/lib/docs.sh\n", map { shell_of(@$_) } @run);
-	IPC::Run::run([ 'bash', '-e', '-o', 'pipefail', $script ],
-		'<', '/dev/null', '>&', \$output);
-	my $failed = $? != 0;
-	append_to_file("$PostgreSQL::Test::Utils::log_path/$log.log", $output);
+		join('', map { "$network.$subnet." . ($_ + 1) . " $hosts[$_]\n" } 0 .. $#hosts));
+	append_to_file($script, join '', "exec </dev/null >'$log' 2>&1\n",
+		". $top/test/tap/lib/docs.sh\n", map { shell_of(@$_) } @run);
 
-	my ($before, %output) = split /^## (\d+)\n/m, $output;
-	my @reached = grep { exists $output{ $_->[1] } } @run;
-	for my $step (@run)
-	{
-		my ($kind, $line) = @$step;
-		my $is_well = exists $output{$line} && !($failed && $step == $reached[-1]);
-
-		next if $kind eq 'test' && $is_well;
-		ok($is_well, "$document:$line: $kind")
-		  or diag($output{$line} // ($before || 'not reached'));
-	}
+	finish_one() if keys %running >= $max_running;
+	my $pid = fork // die "could not fork: $!";
+	exec('bash', '-e', '-o', 'pipefail', $script) or POSIX::_exit(127) if $pid == 0;
+	$running{$pid} = [ $document, $log, @run ];
 }
+finish_one() while %running;
 
 done_testing();

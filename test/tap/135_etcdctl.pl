@@ -121,16 +121,16 @@ my @tries = (
 	[ 'alarm disarm', 'alarm disarm', qr/^$/ ],
 	[
 		'defrag', 'defrag --cluster', qr/(?:.*Finished.*\n){2}/, '', undef,
-		'answers; there is nothing to do, for PostgreSQL tidies up by itself'
+		'A no-op; autovacuum reclaims space'
 	],
 	[ 'auth status', 'auth status', qr/Authentication Status: false/ ],
 	[
 		'check perf', 'check perf', qr/^/, '', has_key('/etcdctl-check-perf/'),
-		'writes for a minute, and judges the machine'
+		'Runs; the verdict depends on the machine'
 	],
 	[
 		'check datascale', 'check datascale', qr/^/, '', has_key('/etcdctl-check-datascale/'),
-		'the memory that it tells is that of `store-etcd` alone'
+		'Reports the memory of `store-etcd` only'
 	],
 	[ 'member add', 'member add new --peer-urls=http://127.0.0.1:1' ],
 	[ 'member remove', 'member remove 2' ],
@@ -207,12 +207,12 @@ for my $try (@tries)
 	{
 		# an old one says some of it where errors go
 		like($said || $complaints, $expected, $command) or diag($complaints);
-		$outcome{$command} = $remark // 'as with etcd';
+		$outcome{$command} = $remark // 'Supported';
 	}
 	else
 	{
 		ok($refusal, "$command is refused with a reason") or diag($complaints);
-		$outcome{$command} = 'refused: *' . ($refusal // '') . '*';
+		$outcome{$command} = 'Refused: *' . ($refusal // '') . '*';
 	}
 }
 
@@ -223,7 +223,7 @@ for my $try (@tries)
 my $file = "$FindBin::RealBin/../../doc/etcd.md";
 my $text = slurp_file($file);
 my ($before, $table, $after) =
-  $text =~ /\A(.*\| `etcdctl` \| here \|\n\|---\|---\|\n)((?:\|[^\n]*\n)*)(.*)\z/s;
+  $text =~ /\A(.*\| `etcdctl` \| Behavior \|\n\|---\|---\|\n)((?:\|[^\n]*\n)*)(.*)\z/s;
 
 # What an old etcdctl does not have stays as a newer one found it.
 for my $row (split /\n/, $table)
@@ -232,7 +232,7 @@ for my $row (split /\n/, $table)
 
 	$outcome{$_} //= $outcome for grep { $tried{$_} } $commands =~ /`(.*?)`/g;
 }
-$outcome{$_} = 'asks no server' for @local;
+$outcome{$_} = 'Does not contact the server' for @local;
 
 my (@order, %commands);
 for my $command ((map { $_->[0] } @tries), @local)

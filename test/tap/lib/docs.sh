@@ -6,11 +6,11 @@
 #
 # Copyright (c) 2026, store contributors
 
+unset STORECTL_CERTS
 export PGDATABASE=postgres PGPASSFILE=$HOME/.pgpass
 PATH=$HOME/bin:$PATH
 mkdir "$HOME/bin"
-printf '#!/bin/sh\nexec "$@"\n' >"$HOME/bin/sudo"
-chmod +x "$HOME/bin/sudo"
+(umask 077 && echo '*:*:*:*:not-a-secret' >"$PGPASSFILE")
 cd "$HOME"
 
 # End whatever the document left running; if it failed, show what the servers said.
@@ -34,31 +34,113 @@ use()
 	export PGHOST=$1
 }
 
+sudo()
+{
+	"$@"
+}
+
+# Create the data directory $HOME/NAME, which also holds the server's socket.
+create_server()
+{
+	cp -R "$TEMPLATE" "$HOME/$1"
+	echo "unix_socket_directories = '$HOME/$1'" >>"$HOME/$1/postgresql.conf"
+}
+
 # Servers on these hosts that preload store, and know the password of each other.
 servers()
 {
 	local name
 
-	if [ ! -e "$HOME/template" ]; then
-		(umask 077 && echo '*:*:*:*:not-a-secret' >"$PGPASSFILE")
-		echo not-a-secret >"$HOME/password"
-		initdb -D "$HOME/template" -A scram-sha-256 --pwfile="$HOME/password" \
-			-E UTF8 --locale=C.UTF-8 -N >/dev/null
-		cat >>"$HOME/template/postgresql.conf" <<-'CONF'
-			shared_preload_libraries = 'store'
-			unix_socket_directories = ''
-			shared_buffers = 32MB
-			max_connections = 30
-			fsync = off
-		CONF
-	fi
 	for name; do
-		cp -R "$HOME/template" "$HOME/$name"
-		printf "%s\n" "listen_addresses = '$name'" "store.node_name = '$name'" \
-			>>"$HOME/$name/postgresql.conf"
+		create_server "$name"
+		cat >>"$HOME/$name/postgresql.conf" <<-CONF
+			shared_preload_libraries = 'store'
+			fsync = off
+			listen_addresses = '$name'
+			store.node_name = '$name'
+		CONF
 		pg_ctl -D "$HOME/$name" -l "$HOME/$name.log" -w -s start
 	done
 	use "$1"
+}
+
+# Crash these servers and delete their data.
+destroy()
+{
+	local name
+
+	for name; do
+		pg_ctl -D "$HOME/$name" -m immediate -s stop
+		rm -r "${HOME:?}/$name"
+	done
+}
+
+# The documents assume one machine per member.  Here, each member gets the test's port, a
+# loopback address and a private data directory, so that no server of the system is adopted.
+declare -A moved_to
+storectl()
+{
+	local arguments=() word name host
+
+	if [ "$1" = init ]; then
+		name=${2##*/}
+		host=${moved_to[$name]:-$name}
+		[ -e "$HOME/$name" ] || create_server "$name"
+		command storectl "$@" --yes -D "$HOME/$name" --timeout "${PG_TEST_TIMEOUT_DEFAULT:-180}" \
+			--listen "$(address_of "$host")" -c "listen_addresses=$host"
+		return
+	fi
+	for word; do
+		if [[ $word == [a-f]=[a-f] ]]; then
+			moved_to[${word%=*}]=${word#*=}
+			word+=:$PGPORT
+		elif [[ $word == [a-f] && ($1 == certs || $* == *'member add'*) ]]; then
+			word+=:$PGPORT
+		fi
+		arguments+=("$word")
+	done
+	[ "$1" != certs ] || arguments+=(--san "$(address_of a)")
+	command storectl "${arguments[@]}"
+}
+
+# etcdctl does not use nss_wrapper, and its default timeouts are short for a loaded machine.
+etcdctl()
+{
+	command etcdctl --dial-timeout=60s --command-timeout=60s "${@/\/\/a:/\/\/$(address_of a):}"
+}
+
+# Deploy a cluster as doc/installation.md does.  SQL goes to the first member's socket.
+deploy()
+{
+	local name
+
+	storectl certs "$@"
+	for name; do
+		storectl init "certs/$name"
+	done
+	export STORECTL_CERTS=certs/admin
+	for name; do
+		until_true is_healthy "https://$name:2379"
+	done
+	use "$HOME/$1"
+}
+
+is_healthy()
+{
+	curl -s -f --noproxy '*' --cacert certs/ca.crt "$1/health" >/dev/null
+}
+
+# Serve etcd clients on a host as doc/etcd.md does, and point etcdctl at it.
+serve_etcd()
+{
+	ETCDCTL_ENDPOINTS=http://$(address_of "$1"):2379
+	export ETCDCTL_ENDPOINTS
+	cat >>"$HOME/$1/postgresql.conf" <<-CONF
+		store.etcd_listen = '$ETCDCTL_ENDPOINTS'
+		store.etcd_anonymous_role = '$(id -un)'
+	CONF
+	pg_ctl -D "$HOME/$1" -s reload
+	until_true is_healthy "$ETCDCTL_ENDPOINTS"
 }
 
 # Servers that are members of one cluster.
