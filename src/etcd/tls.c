@@ -269,12 +269,14 @@ tls_read_identity(SSL *ssl, char **role)
 
 	/* Another encoding would fail the statement that this client shares with others. */
 	length = entry != NULL ? ASN1_STRING_to_UTF8(&utf8, X509_NAME_ENTRY_get_data(entry)) : 0;
-	*role = allocate(strlen(prefix) + (length > 0 ? (size_t) length : 0) + 1);
+	X509_free(certificate);
+	if (length < 0)
+		return false;
+	*role = allocate(strlen(prefix) + (size_t) length + 1);
 	name = stpcpy(*role, prefix);
 	if (length > 0)
 		memcpy(name, utf8, (size_t) length + 1);
 	OPENSSL_free(utf8);
-	X509_free(certificate);
 
 	/* An embedded NUL or a reserved prefix would claim an identity that the CA did not sign. */
 	return strlen(name) == (size_t) length && !starts_with(name, ETCD_TOKEN_PREFIX) &&
