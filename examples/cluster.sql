@@ -26,7 +26,7 @@ SELECT namespace, name, object #> '{spec,selector}' AS selector
 FROM store.objects AS service
 WHERE kind = 'Service' AND object #> '{spec,selector}' <> '{}' AND NOT EXISTS (
 	SELECT FROM store.objects AS pod
-	WHERE pod.kind = 'Pod' AND pod.namespace = service.namespace
+	WHERE pod.kind = 'Pod' AND pod.origin = service.origin AND pod.namespace = service.namespace
 		AND pod.labels @> (service.object #> '{spec,selector}'))
 ORDER BY 1, 2;
 
@@ -36,29 +36,29 @@ WITH container AS (
 	SELECT ns.labels ->> 'team' AS team, c #>> '{resources,requests,cpu}' AS request,
 		c #>> '{resources,limits,cpu}' AS most
 	FROM store.objects AS pod
-	JOIN store.objects AS ns ON ns.kind = 'Namespace' AND ns.name = pod.namespace,
+	JOIN store.objects AS ns ON ns.kind = 'Namespace' AND ns.name = pod.namespace
+		AND ns.origin = pod.origin,
 		jsonb_array_elements(pod.object #> '{spec,containers}') AS c
 	WHERE pod.kind = 'Pod')
 SELECT team,
-	sum(rtrim(request, 'm')::float / CASE WHEN request LIKE '%m' THEN 1000 ELSE 1 END) AS requested,
-	sum(rtrim(most, 'm')::float / CASE WHEN most LIKE '%m' THEN 1000 ELSE 1 END) AS limited,
+	sum(store.quantity(request)) AS requested,
+	sum(store.quantity(most)) AS limited,
 	count(*) FILTER (WHERE most IS NULL) AS without_limit
 FROM container
 GROUP BY team ORDER BY team;
 
--- 5. What changed in the last ten minutes, and by whom?
-SELECT type, kind, namespace, name, manager
-FROM store.object_events, LATERAL (
-	SELECT entry ->> 'manager'
-	FROM jsonb_array_elements(object #> '{metadata,managedFields}') AS entry
-	ORDER BY entry ->> 'time' DESC NULLS LAST LIMIT 1) AS last(manager)
-WHERE at > now() - interval '10 min' AND kind NOT IN ('Lease', 'Event') AND origin <> 'sql'
-ORDER BY resource_version, ordinal;
+-- 5. What changed in the last ten minutes, or since the history begins?  (The field manager
+-- is shown where managedFields prove it.  Only the API server's audit log has the user.)
+SELECT type, kind, namespace, name, path, manager
+FROM store.changes(greatest(now() - interval '10 min', store.history_start()))
+WHERE kind NOT IN ('Lease', 'Event') AND origin <> 'sql'
+ORDER BY resource_version, ordinal, path;
 
 -- 6. Which objects have an owner that is gone?
 SELECT kind, namespace, name, owner ->> 'kind' AS owner_kind, owner ->> 'name' AS owner
 FROM store.objects, jsonb_array_elements(object #> '{metadata,ownerReferences}') AS owner
-WHERE NOT EXISTS (SELECT FROM store.objects AS o WHERE o.uid::text = owner ->> 'uid')
+WHERE NOT EXISTS (SELECT FROM store.objects AS o
+	WHERE o.origin = objects.origin AND o.uid::text = owner ->> 'uid')
 ORDER BY 1, 2, 3;
 
 -- 7. Which certificates end within 30 days?  (The second time in a certificate is its end.)
@@ -79,7 +79,7 @@ FROM store.objects AS config
 WHERE kind IN ('Secret', 'ConfigMap') AND name <> 'kube-root-ca.crt' AND origin <> 'sql'
 	AND NOT EXISTS (
 	SELECT FROM store.objects AS pod
-	WHERE pod.kind = 'Pod' AND pod.namespace = config.namespace
+	WHERE pod.kind = 'Pod' AND pod.origin = config.origin AND pod.namespace = config.namespace
 		AND jsonb_path_exists(pod.object, '$.spec.** ? (@ == $name)',
 			jsonb_build_object('name', config.name)))
 ORDER BY 1, 2, 3;
@@ -89,13 +89,13 @@ SELECT namespace, owner ->> 'name' AS owner, min(object #>> '{spec,nodeName}') A
 	count(*) AS pods
 FROM store.objects, jsonb_array_elements(object #> '{metadata,ownerReferences}') AS owner
 WHERE kind = 'Pod'
-GROUP BY 1, 2 HAVING count(*) > 1 AND count(DISTINCT object #>> '{spec,nodeName}') = 1
+GROUP BY origin, 1, 2 HAVING count(*) > 1 AND count(DISTINCT object #>> '{spec,nodeName}') = 1
 ORDER BY 1, 2;
 
 -- 10. Which images did Deployments have before, and have now?
 SELECT DISTINCT now.namespace, now.name, was.image AS before, is_now.image AS now
 FROM store.objects AS now
-JOIN store.object_states AS past USING (origin, kind, namespace, name),
+JOIN store.object_states AS past USING (origin, api_group, kind, namespace, name),
 	LATERAL (SELECT previous #>> '{spec,template,spec,containers,0,image}') AS was(image),
 	LATERAL (SELECT now.object #>> '{spec,template,spec,containers,0,image}') AS is_now(image)
 WHERE kind = 'Deployment' AND was.image <> is_now.image

@@ -40,6 +40,9 @@ SELECT * FROM pg_temp.attempts('{nobody}', ARRAY[
 	$$SELECT store.watch(0)$$,
 	$$SELECT store.watch(0, 'ConfigMap', 'privileges', timeout => '1 hour')$$,
 	$$SELECT store.export()$$,
+	$$SELECT store.revision_at(store.history_start()), store.quantity('1')$$,
+	$$SELECT store.objects_at(now())$$,
+	$$SELECT store.changes(now())$$,
 	$$SELECT store.diff('{"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "a"}}', 'm')$$,
 	$$SELECT store.barrier()$$,
 	$$SELECT store.wait_for(1)$$,
@@ -260,7 +263,9 @@ WHERE pronamespace::regnamespace::text ~ '^store'
 		'resign', 'take_lease', 'txn', 'update', 'wait_for', 'watch', 'raft_admit', 'raft_bytes',
 		'raft_copy', 'raft_digest', 'raft_identity', 'raft_client_urls', 'raft_lease',
 		'raft_receive', 'raft_secret', 'raft_steer', 'raft_stream', 'raft_probe', 'raft_pledge',
-		'raft_evict', 'export_access', 'snapshot')
+		'raft_evict', 'export_access', 'snapshot', 'history_start', 'revision_at', 'objects_at',
+		'changes', 'quantity', 'revision_since', 'check_revision', 'transitions',
+		'without_bookkeeping', 'field_manager')
 ORDER BY 1;
 
 -- DROP OWNED takes all of it away

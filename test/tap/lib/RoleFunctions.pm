@@ -54,6 +54,12 @@ my %FUNCTIONS = (
 	snapshot => [ 'read', '', 'partly' ], etcd_snapshot => [ 'keys', 'current_user', 'partly' ],
 	restore_snapshot => [ 'superuser', q{'missing', true} ],
 	export_access => [ 'peer', '', 'partly' ],
+	history_start => [ 'read', '' ], revision_at => [ 'read', 'now()' ],
+	revision_since => [ 'read', 'now()' ], check_revision => [ 'read', '1' ],
+	objects_at => [ 'read', 'now()', 'partly' ], changes => [ 'read', 'now()', 'partly' ],
+	transitions => [ 'read', '0, 0, NULL, NULL, NULL, NULL', 'partly' ],
+	without_bookkeeping => [ 'read', q{'{}'} ], field_manager => [ 'read', q{'{}', '{}', '{}'} ],
+	quantity => [ 'read', q{'1'} ],
 	restore_index => [ 'trigger', '' ],
 	guard => [ 'trigger', '' ], restore_policy => [ 'trigger', '' ]);
 

@@ -1,0 +1,9 @@
+# Compares store.quantity with k8s.io/apimachinery on generated input.  Needs Go.
+#
+#   make quantity-compare [SEED=n]
+
+.PHONY: quantity-compare
+quantity-compare:
+	@$(MKDIR_P) build
+	go -C test/quantity run . -seed $(or $(SEED),1) >build/quantities.tsv
+	$(MAKE) tap PROVE_TESTS=test/quantity/compare.pl PROVE_FLAGS=--verbose
