@@ -1,0 +1,80 @@
+"""Show how an object changed, field by field.
+
+  storectl history deploy/web -n shop
+  storectl history node/worker-1 --since 10m
+"""
+
+import json
+import os
+import sys
+from argparse import ArgumentParser, Namespace
+from collections.abc import Iterator
+from itertools import groupby
+from operator import itemgetter
+
+from storectl import arguments
+from storectl.database import Row, connect
+from storectl.errors import Exit
+from storectl.output import printable, progress
+from storectl.timeline import TIME_HELP, add_target, resolve_target, resolve_time
+
+PLAIN, BOLD, RED, GREEN = 0, 1, 31, 32
+
+# Values are fetched as text, to keep all digits and to tell a JSON null from a missing field.
+CHANGES = """
+    SELECT at, resource_version, ordinal, type, origin, path, manager,
+        jsonb_pretty(old_value) AS old, jsonb_pretty(new_value) AS new,
+        (to_jsonb(c) - ARRAY[CASE WHEN old_value IS NULL THEN 'old_value' END,
+            CASE WHEN new_value IS NULL THEN 'new_value' END])::text AS json
+    FROM unnest(%s) AS k, store.changes(coalesce(%s, store.history_start()), %s, k, %s, %s, %s) c
+    WHERE api_group = %s ORDER BY resource_version, ordinal, type = 'ADDED', path COLLATE "C"
+"""
+
+
+def configure(parser: ArgumentParser) -> None:
+    add_target(parser)
+    add = parser.add_argument
+    add("--since", metavar="TIME", help=f"{TIME_HELP} (default: all retained history)")
+    add("--until", metavar="TIME", help="(default: now)")
+    add("--full", action="store_true", help="print added and deleted objects")
+    add("--color", choices=("auto", "always", "never"), default="auto")
+    arguments.define(parser, run)
+
+
+def lines(changes: list[Row], *, full: bool) -> Iterator[tuple[int, str]]:
+    write = itemgetter("at", "resource_version", "ordinal", "type", "origin")
+    for (at, revision, _, event, origin), fields in groupby(changes, write):
+        yield BOLD, f"{at.isoformat(' ', 'milliseconds')}  {event}  revision {revision}  {origin}"
+        for field in fields:
+            if field["path"]:
+                manager = f"  (manager: {field['manager']})" if field["manager"] else ""
+                yield PLAIN, f"  {field['path']}{manager}"
+            elif event == "MODIFIED":
+                yield PLAIN, f"  unreadable: {json.loads(field['new'])['unreadable']}"
+            if field["path"] or full:
+                for style, sign, text in (RED, "-", field["old"]), (GREEN, "+", field["new"]):
+                    if text is not None:
+                        yield from ((style, f"    {sign} {line}") for line in text.split("\n"))
+
+
+def run(options: Namespace) -> Exit:
+    session = connect(options)
+    target = resolve_target(session, options)
+    period = [resolve_time(session, text) for text in (options.since, options.until)]
+    changes = session.rows(
+        CHANGES,
+        *(target.stored_kinds, *period, target.namespace, target.name),
+        *(options.origin, target.kind.group),
+    )
+    if options.json:
+        print("[" + ",\n ".join(change["json"] for change in changes) + "]")
+        return Exit.OK
+    if not changes:
+        since = period[0] or session.value("SELECT store.history_start()")
+        progress(f"No changes found for {target} since {since}.")
+    color = options.color == "always" or (
+        options.color == "auto" and sys.stdout.isatty() and not os.environ.get("NO_COLOR")
+    )
+    for style, line in lines(changes, full=options.full):
+        print(f"\033[{style}m{printable(line)}\033[0m" if color and style else printable(line))
+    return Exit.OK

@@ -1,0 +1,63 @@
+"""Arguments that name an object, which may no longer exist, and a time in its history."""
+
+import re
+from argparse import ArgumentParser, Namespace
+from dataclasses import dataclass
+from functools import cached_property
+
+from storectl.database import Session
+from storectl.errors import CommandError, Exit
+from storectl.manifest.kinds import Catalog, Kind, plural
+
+TIME_HELP = "a timestamp, or a duration before now such as 10m or 1h30m"
+
+
+class HistoryCatalog(Catalog):
+    """Infers kinds from the history instead of the live objects."""
+
+    @cached_property
+    def stored(self) -> list[Kind]:
+        table = "store.object_states" if self.table == "store.objects" else "store.states"
+        rows = self.session.rows(
+            'SELECT api_group AS "group", kind AS name, count(namespace) > 0 AS namespaced'
+            f" FROM {table} GROUP BY 1, 2"
+        )
+        return [Kind(**row, aliases=[plural(row["name"])], inferred=True) for row in rows]
+
+
+@dataclass
+class Target:
+    kind: Kind
+    namespace: str  # empty for cluster-scoped kinds
+    name: str
+
+    def __str__(self) -> str:
+        place = f' in namespace "{self.namespace}"' if self.namespace else ""
+        return f'{self.kind.label} "{self.name}"{place}'
+
+    @property
+    def stored_kinds(self) -> list[str]:
+        """An encrypted custom resource is stored under its plural."""
+        return [self.kind.name, *([] if self.kind.builtin else self.kind.aliases[:1])]
+
+
+def add_target(parser: ArgumentParser) -> None:
+    parser.add_argument("target", metavar="TYPE/NAME")
+    parser.add_argument("-n", "--namespace", default="default", help='(default: "default")')
+    parser.add_argument("--origin", help='the etcd prefix of an API server, or "sql"')
+
+
+def resolve_target(session: Session, options: Namespace) -> Target:
+    text, _, name = options.target.partition("/")
+    if not name:
+        raise CommandError(f'"{options.target}" is not of the form TYPE/NAME', code=Exit.USAGE)
+    kind = HistoryCatalog(session).resolve(text)
+    return Target(kind, options.namespace if kind.namespaced else "", name)
+
+
+def resolve_time(session: Session, text: str | None) -> str | None:
+    """Durations count back from the server's clock."""
+    if text and re.fullmatch(r"(\d+[dhms])+", text):
+        interval = re.sub(r"[dhms]", r" \g<0> ", text)
+        return str(session.value("SELECT now() - %s::interval", interval))
+    return text
