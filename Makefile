@@ -6,8 +6,7 @@
 
 EXTENSION = store
 MODULE_big = store
-DATA_built = sql/store--0.1--0.2.sql
-DATA = $(filter-out $(DATA_built),$(sort $(wildcard sql/*.sql)))
+DATA = $(sort $(wildcard sql/*.sql))
 
 RAFT_OBJS = $(patsubst %.c,%.o,$(sort $(wildcard src/raft/*.c)))
 SERVER_OBJS = $(patsubst %.c,%.o,$(filter-out src/raft/% src/etcd/%,\
@@ -66,9 +65,6 @@ CONTRIB_TESTDB = postgres
 ISOLATION_TESTDB = postgres
 
 src/admin/status.o src/admin/status.bc src/common/release.o: store.control
-
-$(DATA_built): $(sort $(wildcard sql/parts/*.sql))
-	cat $^ >$@
 
 src/raft/%.o: src/raft/%.c
 	$(CC) $(RAFT_CFLAGS) -MMD -MP -c -o $@ $<
@@ -145,7 +141,7 @@ check-style:
 	scripts/check-style
 
 check-symbols: store$(DLSUFFIX)
-	scripts/check-symbols store$(DLSUFFIX) $(DATA) $(DATA_built)
+	scripts/check-symbols store$(DLSUFFIX) $(DATA)
 
 .PHONY: help
 help:

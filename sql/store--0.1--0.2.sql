@@ -1,0 +1,1206 @@
+/* sql/store--0.1--0.2.sql */
+
+-- complain if script is sourced in psql, rather than via ALTER EXTENSION
+\echo Use "ALTER EXTENSION store UPDATE TO '0.2'" to load this file. \quit
+
+SET LOCAL search_path = pg_catalog, pg_temp;
+
+DO $$
+BEGIN
+	CREATE FUNCTION store_internal.begin_update()
+	RETURNS void
+	LANGUAGE C VOLATILE
+	AS 'MODULE_PATHNAME', 'store_begin_update';
+EXCEPTION
+	WHEN undefined_function THEN
+		RAISE 'the server is still running an older library of extension "store"'
+			USING ERRCODE = 'object_not_in_prerequisite_state',
+			HINT = 'Restart the server, then run the command again.';
+END
+$$;
+SELECT store_internal.begin_update();
+DROP FUNCTION store_internal.begin_update();
+
+-- The end of this script sets the privileges of new objects only, and drops this table.
+CREATE TABLE store_internal.old_objects AS
+	SELECT classid, objid FROM pg_depend
+	WHERE refclassid = 'pg_extension'::regclass AND deptype = 'e'
+		AND refobjid = (SELECT oid FROM pg_extension WHERE extname = 'store');
+
+-- Privileges on new objects, by the store.grant_*() function that confers them.  The end of
+-- this script turns the rows into the view store_internal.added_privileges.
+CREATE TABLE store_internal.new_privileges
+(
+	profile text NOT NULL CHECK (profile IN ('read', 'write', 'keys', 'monitor', 'admin', 'peer')),
+	privilege text NOT NULL
+);
+
+------------------------------------------------------------------------------
+-- Replicated records that are neither resources nor keys.  They include
+-- password verifiers, so row security hides them even from pg_read_all_data.
+------------------------------------------------------------------------------
+
+CREATE TABLE store.cluster_data
+(
+	section text COLLATE "C" NOT NULL,
+	name bytea NOT NULL,
+	value bytea NOT NULL,
+	PRIMARY KEY (section, name)
+);
+COMMENT ON TABLE store.cluster_data IS
+	'internal replicated records, such as etcd users, roles and alarms';
+COMMENT ON COLUMN store.cluster_data.section IS 'type of the record';
+COMMENT ON COLUMN store.cluster_data.name IS 'name of the record within its section';
+COMMENT ON COLUMN store.cluster_data.value IS 'encoded record';
+
+CREATE UNLOGGED TABLE store.raft_copied_cluster_data (LIKE store.cluster_data)
+	WITH (autovacuum_enabled = off, toast.autovacuum_enabled = off);
+COMMENT ON TABLE store.raft_copied_cluster_data IS
+	'staging table for store.cluster_data of an incoming Raft snapshot';
+
+CREATE VIEW store.raft_cluster_data WITH (security_barrier) AS
+	SELECT * FROM store.cluster_data WHERE EXISTS (SELECT FROM store.raft_peer);
+COMMENT ON VIEW store.raft_cluster_data IS
+	'store.cluster_data, as sent in a Raft snapshot';
+INSERT INTO store_internal.new_privileges VALUES ('peer', 'SELECT ON store.raft_cluster_data');
+
+CREATE TRIGGER guard BEFORE INSERT OR UPDATE OR DELETE OR TRUNCATE ON store.cluster_data
+	FOR EACH STATEMENT EXECUTE FUNCTION store_internal.guard();
+CREATE TRIGGER repack_trigger BEFORE INSERT OR UPDATE OR DELETE ON store.cluster_data
+	FOR EACH ROW EXECUTE FUNCTION store_internal.guard();
+ALTER TABLE store.cluster_data ENABLE ROW LEVEL SECURITY,
+	ENABLE ALWAYS TRIGGER guard, ENABLE ALWAYS TRIGGER repack_trigger;
+
+CREATE TRIGGER guard BEFORE INSERT OR UPDATE OR DELETE OR TRUNCATE
+	ON store.raft_copied_cluster_data
+	FOR EACH STATEMENT EXECUTE FUNCTION store_internal.guard();
+ALTER TABLE store.raft_copied_cluster_data ENABLE ROW LEVEL SECURITY, ENABLE ALWAYS TRIGGER guard;
+
+------------------------------------------------------------------------------
+-- Declared clusters and rebuilding a member; see src/admin/bootstrap.c.
+------------------------------------------------------------------------------
+
+CREATE FUNCTION store.rejoin(conninfo text DEFAULT NULL)
+RETURNS void
+LANGUAGE C VOLATILE PARALLEL UNSAFE
+AS 'MODULE_PATHNAME', 'store_rejoin';
+COMMENT ON FUNCTION store.rejoin IS
+	'rebuild this member from the rest of its cluster, or from the cluster at conninfo,'
+	' keeping grants, policies, indexes and views; returns when it is a voter';
+
+CREATE FUNCTION store_internal.raft_probe
+(
+	OUT instance text,
+	OUT cluster_id uuid,
+	OUT unjoined boolean,
+	OUT leader text,
+	OUT ready boolean
+)
+LANGUAGE C VOLATILE PARALLEL UNSAFE
+AS 'MODULE_PATHNAME', 'store_raft_probe';
+COMMENT ON FUNCTION store_internal.raft_probe IS
+	'the identity of this node, whether it is empty or ready, and the address of its leader';
+
+CREATE FUNCTION store_internal.raft_pledge(name text, token uuid, cluster_id uuid, membership bytea)
+RETURNS void
+LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE
+AS 'MODULE_PATHNAME', 'store_raft_pledge';
+COMMENT ON FUNCTION store_internal.raft_pledge IS
+	'reserve this empty node as an initial member of a cluster that is being founded';
+
+CREATE FUNCTION store_internal.raft_evict(cluster_id uuid, name text, conninfo text, instance text)
+RETURNS void
+LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE
+AS 'MODULE_PATHNAME', 'store_raft_evict';
+COMMENT ON FUNCTION store_internal.raft_evict IS
+	'on the leader: remove the member that the calling node is about to replace';
+
+INSERT INTO store_internal.new_privileges VALUES
+	('peer', 'EXECUTE ON FUNCTION store_internal.raft_probe'),
+	('peer', 'EXECUTE ON FUNCTION store_internal.raft_pledge'),
+	('peer', 'EXECUTE ON FUNCTION store_internal.raft_evict');
+
+------------------------------------------------------------------------------
+-- What will break next; see src/admin/member_check.c.
+------------------------------------------------------------------------------
+
+CREATE FUNCTION store_internal.certificates()
+RETURNS TABLE (setting text, file text, subject text, not_after timestamptz)
+LANGUAGE C VOLATILE PARALLEL SAFE
+AS 'MODULE_PATHNAME', 'store_certificates';
+COMMENT ON FUNCTION store_internal.certificates IS 'the rows of store.certificates';
+
+CREATE VIEW store.certificates AS SELECT * FROM store_internal.certificates();
+COMMENT ON VIEW store.certificates IS
+	'the certificates in the files that this server uses; not_after is null for an unreadable file';
+
+-- Grants are derived from the policies, because store.revoke_*() leaves privileges behind.
+-- The name of a policy made by store.grant_*() is a hash of its condition.  Roles that are
+-- bound to one member differ by design, and superusers need no grants.
+CREATE VIEW store.member_config (kind, name, value) AS
+	WITH RECURSIVE policy AS (
+		SELECT polname, polrelid, polroles, polqual, relname, relnamespace
+		FROM pg_policy JOIN pg_class AS c ON c.oid = polrelid
+			JOIN pg_namespace AS n ON n.oid = relnamespace
+		WHERE nspname = 'store' AND relname IN ('resources', 'keys', 'raft_state')
+	), granted (role, relation, policy) AS (
+		SELECT unnest(polroles), polrelid, polname FROM policy
+		WHERE NOT (relname = 'raft_state' AND polname ^@ 'member_')
+		UNION
+		SELECT member, relation, policy FROM granted JOIN pg_auth_members ON roleid = role
+	), access (kind, role, value) AS (
+		SELECT CASE WHEN relname = 'raft_state' THEN 'role'
+				WHEN relname = 'keys' AND has_function_privilege(role, (SELECT min(p.oid)
+					FROM pg_proc AS p JOIN pg_namespace AS n ON n.oid = pronamespace
+					WHERE (nspname, proname) = ('store_internal', 'etcd_calls')), 'EXECUTE')
+					THEN 'key grant'
+				ELSE 'grant' END,
+			role, format('policy %s on store.%s', polname, relname)
+		FROM granted JOIN policy ON (polrelid, polname) = (relation, granted.policy)
+		WHERE has_schema_privilege(role, relnamespace, 'USAGE')
+			AND has_any_column_privilege(role, relation, 'SELECT')
+		UNION ALL
+		SELECT 'role', grantee, 'store.grant_monitor()'
+		FROM pg_class, aclexplode(relacl) WHERE oid = 'store.status'::regclass
+	)
+	SELECT item.kind, rolname::text COLLATE "default", item.value COLLATE "default"
+	FROM access JOIN pg_authid ON oid = role,
+		LATERAL (VALUES (access.kind, access.value, true), (access.kind, 'LOGIN', rolcanlogin),
+			('role', 'a password', rolpassword IS NOT NULL), ('role', 'BYPASSRLS', rolbypassrls),
+			('role', 'NOINHERIT', NOT rolinherit),
+			('role', 'CONNECTION LIMIT ' || rolconnlimit, rolconnlimit >= 0),
+			('role', to_char(rolvaliduntil AT TIME ZONE 'UTC', '"VALID UNTIL" YYYY-MM-DD'),
+				isfinite(rolvaliduntil))) AS item (kind, value, applies)
+	WHERE applies AND NOT rolsuper
+	UNION
+	SELECT 'policy', format('%s on store.%s', polname, relname) COLLATE "default",
+		coalesce(pg_get_expr(polqual, polrelid), '') COLLATE "default"
+	FROM policy WHERE polname !~ '^[a-z]+_[0-9a-f]{16}$'
+	UNION
+	SELECT 'setting', name, translate(reset_val, ' ', '') || coalesce(unit, '') FROM pg_settings
+	WHERE name IN ('store.election_timeout', 'store.etcd_anonymous_role',
+		'store.etcd_client_cert_auth',
+		'store.etcd_max_request_bytes', 'store.etcd_max_txn_ops', 'store.etcd_token_ttl',
+		'store.heartbeat_interval', 'store.history_retention', 'store.history_size',
+		'store.initial_cluster', 'store.leader_lease', 'store.max_object_size');
+COMMENT ON VIEW store.member_config IS
+	'the roles, grants, policies and settings of this server that should be equal on all members';
+
+CREATE FUNCTION store_internal.ask_members()
+RETURNS jsonb
+LANGUAGE C VOLATILE PARALLEL UNSAFE
+AS 'MODULE_PATHNAME', 'store_ask_members';
+COMMENT ON FUNCTION store_internal.ask_members IS
+	'store.member_config of every other member, or why it could not be fetched';
+
+-- A client grant is required if a majority has it, and on a new member also if an older
+-- member has it.  Lacking one is CRITICAL only if a ready member has all that are required:
+-- clients must have somewhere better to go.
+CREATE FUNCTION store_internal.compare_members(members jsonb)
+RETURNS TABLE (status text, member text, kind text, message text)
+LANGUAGE sql VOLATILE
+SET search_path = pg_catalog, pg_temp
+SET jit = off
+BEGIN ATOMIC
+	WITH node AS (
+		SELECT * FROM jsonb_to_recordset(members) AS (id bigint, member text, self boolean,
+			new boolean, ready boolean, config jsonb, error text)
+	), item AS (
+		SELECT id, member, c.* FROM node, store.member_config AS c WHERE self
+		UNION ALL
+		SELECT id, member, c.*
+		FROM node, jsonb_to_recordset(config) AS c (kind text, name text, value text)
+	), held AS (
+		SELECT kind, name, value, array_agg(id) AS holders, min(member) AS holder,
+			kind IN ('grant', 'key grant') AND (2 * count(*) > jsonb_array_length(members)
+				OR min(id) < (SELECT max(id) FROM node WHERE new)) AS required
+		FROM item GROUP BY kind, name, value
+	), lack AS (
+		SELECT id, member, self, held.* FROM node JOIN held ON id <> ALL (holders)
+		WHERE self OR config IS NOT NULL
+	)
+	SELECT CASE WHEN self AND bool_or(required) AND EXISTS (SELECT FROM node
+				WHERE ready AND id NOT IN (SELECT id FROM lack WHERE required))
+			THEN 'CRITICAL' ELSE 'WARNING' END,
+		member, kind,
+		format('role "%s" lacks %s on member "%s", unlike on member "%s"', name,
+			string_agg(value, ', ' ORDER BY value COLLATE "C"), member, holder)
+	FROM lack WHERE kind IN ('role', 'grant', 'key grant')
+	GROUP BY member, self, kind, name, holder
+	UNION ALL
+	SELECT 'WARNING', NULL, kind, format('%s %s differs between members: %s', kind, name,
+		string_agg(format('"%s" on "%s"', value, member), ', ' ORDER BY member))
+	FROM item WHERE kind IN ('setting', 'policy') AND (kind, name) IN (SELECT kind, name FROM lack)
+	GROUP BY kind, name
+	UNION ALL
+	SELECT 'WARNING', member, 'connection',
+		format('a new connection to member "%s" failed: %s', member, error)
+	FROM node WHERE error IS NOT NULL
+	UNION ALL
+	-- While a CA is being renewed, a file can have an old and a new certificate for it.
+	SELECT 'WARNING', member, 'certificate',
+		CASE WHEN max(not_after) IS NULL THEN format('could not read a certificate from "%s"', file)
+		ELSE format('certificate "%s" in "%s" %s on %s', subject, file,
+			CASE WHEN max(not_after) < now() THEN 'expired' ELSE 'expires' END,
+			to_char(max(not_after) AT TIME ZONE 'UTC', 'YYYY-MM-DD')) END
+	FROM node, store.certificates WHERE self
+	GROUP BY member, file, subject
+	HAVING coalesce(max(not_after) < now() + interval '30 days', true)
+	ORDER BY 1, 3, 2, 4;
+END;
+COMMENT ON FUNCTION store_internal.compare_members IS
+	'the rows of store.check_members(), given the result of store_internal.ask_members()';
+
+CREATE FUNCTION store.check_members()
+RETURNS TABLE (status text, member text, kind text, message text)
+LANGUAGE sql VOLATILE
+SET search_path = pg_catalog, pg_temp
+BEGIN ATOMIC
+	SELECT * FROM store_internal.compare_members(store_internal.ask_members());
+END;
+COMMENT ON FUNCTION store.check_members IS
+	'connect to every member and list differing roles, grants and settings, failing peer'
+	' credentials, and certificates of this node that expire within 30 days';
+
+INSERT INTO store_internal.new_privileges VALUES
+	('peer', 'SELECT ON store.member_config'),
+	('monitor', 'SELECT ON store.member_config, store.certificates'),
+	('monitor', 'EXECUTE ON FUNCTION store.check_members, store_internal.certificates'),
+	('monitor', 'EXECUTE ON FUNCTION store_internal.ask_members, store_internal.compare_members');
+
+COMMENT ON COLUMN store.certificates.setting IS 'setting that names the file';
+COMMENT ON COLUMN store.certificates.file IS 'path of the file';
+COMMENT ON COLUMN store.certificates.subject IS 'subject of the certificate';
+COMMENT ON COLUMN store.certificates.not_after IS 'expiry time of the certificate';
+COMMENT ON COLUMN store.member_config.kind IS 'role, grant or setting';
+COMMENT ON COLUMN store.member_config.name IS 'name of the role or setting';
+COMMENT ON COLUMN store.member_config.value IS 'attribute, membership, privilege or value';
+
+------------------------------------------------------------------------------
+-- Copying roles and grants, which PostgreSQL keeps per server, to another member.
+------------------------------------------------------------------------------
+
+CREATE VIEW store_internal.granted_privileges AS
+	SELECT grantee, privilege_type, is_grantable,
+		format('%s %s', class, (pg_identify_object(classid, objid, 0)).identity) AS object
+	FROM (SELECT 'SCHEMA', tableoid, oid, nspowner, nspacl FROM pg_namespace
+		UNION ALL SELECT 'TABLE', tableoid, oid, relowner, relacl FROM pg_class
+		UNION ALL SELECT 'ROUTINE', tableoid, oid, proowner, proacl FROM pg_proc
+		UNION ALL SELECT 'TYPE', tableoid, oid, typowner, typacl FROM pg_type
+		) AS object (class, classid, objid, owner, acl), aclexplode(acl), pg_extension AS e
+	WHERE e.extname = 'store' AND grantee <> owner
+		AND ((class, objid) = ('SCHEMA', e.extnamespace) OR (classid, objid, e.oid) IN
+			(SELECT classid, objid, refobjid FROM pg_depend WHERE deptype = 'e'));
+COMMENT ON VIEW store_internal.granted_privileges IS
+	'privileges that were granted on objects of the extension';
+
+-- An MD5 hash is enough to log in, unlike a SCRAM verifier, so only superusers see it.
+CREATE VIEW store_internal.granted_roles WITH (security_barrier) AS
+	WITH RECURSIVE granted (oid) AS (
+		SELECT grantee FROM store_internal.granted_privileges
+		UNION SELECT unnest(polroles) FROM pg_policy JOIN pg_class AS c ON c.oid = polrelid
+			WHERE relnamespace = (SELECT oid FROM pg_namespace WHERE nspname = 'store')
+		UNION SELECT member FROM pg_auth_members JOIN granted ON roleid = granted.oid)
+	SELECT oid, rolname,
+		CASE WHEN starts_with(rolpassword, 'SCRAM-')
+			OR (SELECT rolsuper FROM pg_authid WHERE rolname = current_user)
+			THEN rolpassword END AS verifier
+	FROM pg_authid JOIN granted USING (oid)
+	WHERE NOT rolsuper AND EXISTS (SELECT FROM store.raft_peer);
+COMMENT ON VIEW store_internal.granted_roles IS
+	'roles with access to the store, except superusers, to be copied to another member';
+
+-- VOLATILE, because joining truncates store.raft_state, which an older snapshot then sees empty.
+CREATE FUNCTION store.export_access(OUT kind text, OUT name text, OUT statement text, OUT undo text)
+RETURNS SETOF record
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+SET jit = off
+SET timezone = 'UTC'
+SET datestyle = 'ISO'
+SET bytea_output = 'hex'
+SET standard_conforming_strings = on
+AS $$
+DECLARE
+	roles oid[] := ARRAY(SELECT oid FROM store_internal.granted_roles);
+BEGIN
+	IF NOT EXISTS (SELECT FROM store.raft_state) THEN
+		RAISE 'permission denied to export roles and grants'
+			USING ERRCODE = 'insufficient_privilege',
+			DETAIL = 'Only superusers and roles given to store.grant_peer() may export them.';
+	END IF;
+
+	RETURN QUERY
+	SELECT 'role', r.rolname::text, format('DO %L', format(
+			'BEGIN IF to_regrole(%L) IS NULL THEN CREATE ROLE %2$I; END IF;'
+			' ALTER ROLE %2$I %3$sLOGIN %4$sINHERIT %5$sBYPASSRLS CONNECTION LIMIT %6$s'
+			' PASSWORD %7$L%8$s; END', quote_ident(r.rolname), r.rolname,
+			CASE WHEN NOT rolcanlogin THEN 'NO' END, CASE WHEN NOT rolinherit THEN 'NO' END,
+			CASE WHEN NOT rolbypassrls THEN 'NO' END, rolconnlimit, verifier,
+			' VALID UNTIL ' || quote_literal(rolvaliduntil))), NULL
+	FROM store_internal.granted_roles JOIN pg_roles AS r USING (oid)
+	WHERE r.rolname !~ '^pg_' ORDER BY 2;
+
+	-- Memberships have the options INHERIT and SET since PostgreSQL 16.
+	RETURN QUERY
+	SELECT DISTINCT 'membership', r.rolname::text,
+		format('GRANT %s TO %I', roleid::regrole, r.rolname) || coalesce(' WITH ' || nullif(
+			concat_ws(', ', CASE WHEN admin_option THEN 'ADMIN OPTION' END,
+				'INHERIT ' || nullif(to_jsonb(m) ->> 'inherit_option', rolinherit::text),
+				'SET ' || nullif(to_jsonb(m) ->> 'set_option', 'true')), ''), ''),
+		format('REVOKE %s FROM %I', roleid::regrole, r.rolname)
+	FROM pg_auth_members AS m JOIN pg_roles AS r ON r.oid = member
+	WHERE ARRAY[roleid, member] <@ roles ORDER BY 2, 3;
+
+	-- The database may have another name on the other member.
+	RETURN QUERY
+	SELECT 'setting', r.rolname::text,
+		format('DO %L', format(template, head, format(' SET %I = %s', setting,
+			CASE WHEN setting !~ '^(search_path|temp_tablespaces|\w+_preload_libraries)$'
+				THEN quote_literal(value) WHEN value IN ('', '""') THEN '''''' ELSE value END))),
+		format('DO %L', format(template, head, format(' RESET %I', setting)))
+	FROM pg_db_role_setting JOIN pg_roles AS r ON r.oid = setrole, unnest(setconfig) AS entry,
+		split_part(entry, '=', 1) AS setting, substr(entry, length(setting) + 2) AS value,
+		format('ALTER ROLE %I', r.rolname) AS head,
+		concat('BEGIN EXECUTE %L', CASE WHEN setdatabase <> 0 THEN
+			' || '' IN DATABASE '' || quote_ident(current_database())' END,
+			' || %L; END') AS template
+	WHERE setrole = ANY (roles)
+		AND setdatabase IN (0, (SELECT oid FROM pg_database WHERE datname = current_database()))
+	ORDER BY 2, 3;
+
+	RETURN QUERY
+	SELECT DISTINCT 'privilege', role,
+		format('GRANT %s ON %s TO %s%s', privilege_type, object, role,
+			CASE WHEN is_grantable THEN ' WITH GRANT OPTION' END),
+		format('REVOKE %s ON %s FROM %s', privilege_type, object, role)
+	FROM store_internal.granted_privileges,
+		coalesce(nullif(grantee, 0)::regrole::text, 'PUBLIC') AS role
+	WHERE grantee = 0 OR grantee = ANY (roles) ORDER BY 2, 3;
+
+	RETURN QUERY
+	SELECT 'policy', grantees,
+		format('%s; CREATE POLICY %I ON store.%I AS %s FOR %s TO %s%s%s', removal, policyname,
+			tablename, permissive, cmd, grantees, ' USING (' || qual || ')',
+			' WITH CHECK (' || with_check || ')'), removal
+	FROM pg_policies AS p,
+		format('DROP POLICY IF EXISTS %I ON store.%I', policyname, tablename) AS removal,
+		LATERAL (SELECT string_agg(quote_ident(role), ', ' ORDER BY role) AS grantees
+			FROM unnest(p.roles) AS role
+			WHERE role NOT IN (SELECT rolname FROM pg_roles WHERE rolsuper)) AS list
+	WHERE schemaname = 'store' AND grantees IS NOT NULL ORDER BY tablename DESC, policyname;
+END
+$$;
+COMMENT ON FUNCTION store.export_access IS
+	'SQL statements, in order, that give another member the roles and store grants of this one,'
+	' with password verifiers and without superusers; undo reverses a statement';
+
+INSERT INTO store_internal.new_privileges VALUES
+	('peer', 'SELECT ON store_internal.granted_privileges, store_internal.granted_roles'),
+	('peer', 'EXECUTE ON FUNCTION store.export_access');
+
+------------------------------------------------------------------------------
+-- Backup snapshots
+------------------------------------------------------------------------------
+
+CREATE FUNCTION store.snapshot()
+RETURNS SETOF bytea
+LANGUAGE C VOLATILE
+AS 'MODULE_PATHNAME', 'store_snapshot';
+COMMENT ON FUNCTION store.snapshot IS
+	'a consistent backup of resources, keys, leases and etcd users, as the chunks of one file';
+
+CREATE FUNCTION store_internal.etcd_snapshot(role text)
+RETURNS SETOF bytea
+LANGUAGE C VOLATILE
+AS 'MODULE_PATHNAME', 'store_etcd_snapshot';
+COMMENT ON FUNCTION store_internal.etcd_snapshot IS
+	'the responses to an etcd client''s Snapshot request';
+
+CREATE FUNCTION store.restore_snapshot(path text, dry_run boolean DEFAULT false)
+RETURNS bigint
+LANGUAGE C VOLATILE
+SET store.request_timeout = '5min'
+AS 'MODULE_PATHNAME', 'store_restore_snapshot';
+COMMENT ON FUNCTION store.restore_snapshot IS
+	'found a new cluster on this empty node from a snapshot file; returns its revision';
+
+INSERT INTO store_internal.new_privileges VALUES
+	('read', 'EXECUTE ON FUNCTION store.snapshot'),
+	('keys', 'EXECUTE ON FUNCTION store_internal.etcd_snapshot');
+
+------------------------------------------------------------------------------
+-- pg_dump omits indexes on an extension's tables.  Users' indexes are dumped with
+-- the policies, so that a role which could dump release 0.1 needs no new privilege.
+------------------------------------------------------------------------------
+
+SELECT pg_extension_config_dump('store.dumped_policies', $$WHERE false
+	UNION ALL SELECT * FROM pg_catalog.pg_policies WHERE schemaname = 'store'
+	UNION ALL SELECT 'store', t.relname, i.relname, NULL, NULL, 'INDEX',
+		pg_catalog.pg_get_indexdef(i.oid), NULL
+	FROM pg_catalog.pg_index, pg_catalog.pg_class t, pg_catalog.pg_class i, pg_catalog.pg_depend
+	WHERE t.oid = indrelid AND i.oid = indexrelid AND indisvalid
+		AND t.relnamespace = 'store'::pg_catalog.regnamespace
+		AND (classid, objid, deptype) = (t.tableoid, t.oid, 'e')
+		AND pg_catalog.regexp_replace(i.relname,
+			'_(pkey|key|labels|expiry|owners|lease|object|role)$', '') <> t.relname$$);
+COMMENT ON TABLE store.dumped_policies IS
+	'empty; carries policies and users'' indexes on the other tables through pg_dump';
+
+CREATE FUNCTION store_internal.restore_index()
+RETURNS trigger
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	EXECUTE regexp_replace(NEW.qual, ' INDEX ', ' INDEX IF NOT EXISTS ');
+	RETURN NULL;
+END
+$$;
+COMMENT ON FUNCTION store_internal.restore_index IS
+	'creates the index of a row of store.dumped_policies, with the privileges of the caller';
+
+-- Triggers fire by name, so this one takes its rows away before "restore" sees them.
+CREATE TRIGGER index_restore BEFORE INSERT ON store.dumped_policies
+	FOR EACH ROW WHEN (NEW.cmd = 'INDEX') EXECUTE FUNCTION store_internal.restore_index();
+
+-- An import restores uids, so the history can have several deletions of one owner.
+CREATE OR REPLACE FUNCTION store_internal.deletion_of(owner text)
+RETURNS bigint
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off
+AS $$
+DECLARE
+	named record;
+BEGIN
+	SELECT namespace, reference ->> 'kind' AS kind, reference ->> 'name' AS name INTO named
+	FROM store.resources, jsonb_path_query(object, '$.metadata.ownerReferences[*]') AS reference
+	WHERE owners ? owner AND reference ->> 'uid' = owner LIMIT 1;
+	-- "+ 0" keeps the planner from scanning the whole history backward for the maximum.
+	RETURN coalesce(
+		(SELECT max(resource_version + 0) FROM store.events AS e
+			WHERE e.kind = named.kind AND e.namespace = named.namespace AND e.name = named.name
+				AND type = 'DELETED' AND object #>> '{metadata,uid}' = owner),
+		(SELECT max(resource_version + 0) FROM store.events AS e
+			WHERE e.kind = named.kind AND e.namespace IS NULL AND e.name = named.name
+				AND type = 'DELETED' AND object #>> '{metadata,uid}' = owner));
+END
+$$;
+
+-- Supersedes store_internal.garbage(), which is used until the protocol version is 2.
+CREATE FUNCTION store_internal.find_garbage
+(
+	suspects text[],
+	most integer,
+	imports_marked_since bigint,
+	OUT api_group text,
+	OUT version text,
+	OUT kind text,
+	OUT namespace text,
+	OUT name text,
+	OUT resource_version bigint,
+	OUT patch jsonb,
+	OUT foreground boolean,
+	OUT size integer
+)
+RETURNS SETOF record
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off
+AS $$
+#variable_conflict use_column
+DECLARE
+	lost jsonb;			-- maps deleted and terminating owners to the version of their deletion
+	waiting text[];		-- owners in foreground deletion
+	leaving text[];		-- owners that orphan their dependents
+BEGIN
+	-- One index probe per suspect: ?| would compare each row found with all suspects.
+	suspects := ARRAY(SELECT DISTINCT suspect FROM unnest(suspects) AS suspect
+		WHERE EXISTS (SELECT FROM store.resources WHERE owners ? suspect));
+	IF suspects = '{}' THEN
+		RETURN;
+	END IF;
+	SELECT jsonb_object_agg(suspect, deletion),
+		array_agg(suspect) FILTER (WHERE object #> '{metadata,finalizers}' ? 'foregroundDeletion'),
+		array_agg(suspect) FILTER (WHERE object #> '{metadata,finalizers}' ? 'orphan')
+	INTO lost, waiting, leaving
+	FROM unnest(suspects) AS suspect LEFT JOIN store.resources ON uid = suspect::uuid,
+		LATERAL (SELECT CASE WHEN uid IS NULL THEN store_internal.deletion_of(suspect)
+			WHEN owners ? suspect THEN 9223372036854775807 END AS deletion) AS d
+	WHERE deletion IS NOT NULL;
+
+	-- Remove the finalizer of owners that no dependent blocks.
+	RETURN QUERY SELECT o.api_group, o.version, o.kind, o.namespace, o.name, o.resource_version,
+		jsonb_build_object('metadata', jsonb_build_object('finalizers',
+			(o.object #> '{metadata,finalizers}') - 'orphan' - 'foregroundDeletion')), false,
+		pg_column_size(o.object)
+	FROM store.resources AS o
+	WHERE o.uid = ANY (waiting::uuid[] || leaving::uuid[]) AND NOT EXISTS (
+		SELECT FROM store.resources AS d
+		WHERE d.owners ? o.uid::text AND d.uid <> o.uid
+			AND (o.uid = ANY (leaving::uuid[])
+				OR d.object #> '{metadata,ownerReferences}' @> jsonb_build_array(
+					jsonb_build_object('uid', o.uid, 'blockOwnerDeletion', true))))
+	LIMIT most;
+
+	-- Delete a dependent with its last owner; otherwise, or if it is orphaned, remove the
+	-- references.  Foreground deletion cascades, except in cycles.  A dependent imported after
+	-- its owner's deletion is kept, because the owner may come later in the same backup.
+	RETURN QUERY SELECT d.api_group, d.version, d.kind, d.namespace, d.name, d.resource_version,
+		CASE WHEN kept IS NOT NULL OR d.owners ?| leaving THEN jsonb_build_object('metadata',
+			jsonb_build_object('ownerReferences', kept)) END,
+		coalesce(d.owners ?| waiting, false)
+			AND EXISTS (SELECT FROM store.resources AS own WHERE own.owners ? d.uid::text)
+			AND NOT EXISTS (SELECT FROM store.resources AS own
+				WHERE own.owners ? d.uid::text AND own.owners ? own.uid::text),
+		pg_column_size(d.object)
+	FROM jsonb_object_keys(lost) AS owner, store.resources AS d, LATERAL (
+		SELECT jsonb_agg(reference) FILTER (WHERE NOT is_lost) AS kept, bool_or(is_lost) AS loses
+		FROM jsonb_path_query(d.object, '$.metadata.ownerReferences[*]') AS reference,
+			LATERAL (SELECT (lost ->> (reference ->> 'uid'))::bigint AS deletion) AS o,
+			LATERAL (SELECT deletion IS NOT NULL
+				AND d.create_revision NOT BETWEEN deletion AND imports_marked_since
+				AND (deletion > d.resource_version OR NOT EXISTS (
+					SELECT FROM store.events AS e
+					WHERE e.resource_version IN (d.create_revision, d.resource_version)
+						AND e.resource_version > deletion AND e.reason = 'import'))
+				AS is_lost) AS l) AS fate
+	WHERE d.owners ? owner AND loses
+		AND d.object #> '{metadata,deletionTimestamp}' IS NULL
+	LIMIT most;
+END
+$$;
+COMMENT ON FUNCTION store_internal.find_garbage IS
+	'objects to patch or, if the patch is null, to delete after changes to the suspected owners';
+
+-- A kind that is not CamelCase must be known: registered, or named in an existing grant.
+CREATE OR REPLACE FUNCTION store_internal.object_condition(api_group text, kind text,
+	namespace text, origin text DEFAULT 'sql')
+RETURNS text
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	IF kind !~ '^[A-Z][A-Za-z0-9]*$' THEN
+		IF NOT EXISTS (SELECT FROM store.resources AS r
+				WHERE (r.api_group, r.version, r.kind) = ('schema.store', 'v1', 'ResourceSchema')
+					AND split_part(r.name, '.', 1) = object_condition.kind)
+			AND NOT EXISTS (SELECT FROM pg_policies WHERE schemaname = 'store'
+				AND strpos(concat(qual, with_check), 'kind = ' || quote_literal(kind)) > 0)
+		THEN
+			RAISE 'invalid kind "%"', kind USING ERRCODE = 'invalid_parameter_value',
+				DETAIL = 'A kind begins with an upper-case letter, like ConfigMap.';
+		END IF;
+	END IF;
+	RETURN concat_ws(' AND ',
+		coalesce('kind = ' || quote_literal(kind), 'kind <> ''Secret'''),
+		'origin = ' || quote_literal(nullif(origin, 'sql')),
+		'api_group = ' || quote_literal(api_group),
+		CASE WHEN namespace = '' THEN 'namespace IS NULL'
+			ELSE 'namespace = ' || quote_literal(namespace) END);
+END
+$$;
+
+COMMENT ON COLUMN store.resources.generation IS
+	'metadata.generation: counts changes of spec; for registered kinds, as in Kubernetes';
+
+------------------------------------------------------------------------------
+-- History queries.  All run with the caller's privileges and the statement's snapshot.
+-- SQL-standard bodies are bound at creation, so they depend on neither search_path nor
+-- USAGE on store_internal.
+------------------------------------------------------------------------------
+
+CREATE FUNCTION store.history_start()
+RETURNS timestamptz
+LANGUAGE C STABLE PARALLEL RESTRICTED COST 10000
+AS 'MODULE_PATHNAME', 'store_history_start';
+COMMENT ON FUNCTION store.history_start IS
+	'earliest time that history queries accept on this member';
+
+CREATE FUNCTION store.revision_at(at timestamptz)
+RETURNS bigint
+LANGUAGE C STABLE STRICT PARALLEL RESTRICTED COST 10000
+AS 'MODULE_PATHNAME', 'store_revision_at';
+COMMENT ON FUNCTION store.revision_at IS
+	'revision that was current at a time';
+
+CREATE FUNCTION store_internal.revision_since(since timestamptz)
+RETURNS bigint
+LANGUAGE C STABLE PARALLEL RESTRICTED COST 10000
+AS 'MODULE_PATHNAME', 'store_revision_since';
+COMMENT ON FUNCTION store_internal.revision_since IS
+	'like store.revision_at, but accepts any time if the history was never compacted';
+
+CREATE FUNCTION store_internal.check_revision(revision bigint)
+RETURNS boolean
+LANGUAGE C STABLE PARALLEL RESTRICTED
+AS 'MODULE_PATHNAME', 'store_check_revision';
+COMMENT ON FUNCTION store_internal.check_revision IS
+	'return true if the state at a revision is readable, or raise an error';
+
+-- The caller's conditions reach the indexes only if this is inlined: no STRICT, no SET.
+CREATE FUNCTION store.objects_at(revision bigint)
+RETURNS SETOF store.objects
+LANGUAGE sql STABLE
+BEGIN ATOMIC
+	SELECT api_group, version, kind, namespace, name, object, uid, create_revision,
+		resource_version, generation, labels, expires_at, origin, key
+	FROM (
+		SELECT *, 9223372036854775807 AS replaced FROM store.objects
+		UNION ALL
+		SELECT api_group, version, kind, namespace, name, previous,
+			(previous #>> '{metadata,uid}')::uuid,
+			coalesce((SELECT r.create_revision FROM store.resources AS r
+					WHERE r.uid = (s.previous #>> '{metadata,uid}')::uuid
+						AND r.create_revision <= s.previous_version),
+				(SELECT max(e.resource_version) FROM store.events AS e
+					WHERE (e.api_group, e.version, e.kind, e.name, e.type)
+							= (s.api_group, s.version, s.kind, s.name, 'ADDED')
+						AND (e.namespace = s.namespace
+							OR e.namespace IS NULL AND s.namespace IS NULL)
+						AND e.resource_version <= s.previous_version)),
+			previous_version, (previous #>> '{metadata,generation}')::bigint,
+			nullif(nullif(previous #> '{metadata,labels}', '{}'), 'null'), NULL::timestamptz,
+			'sql'::text COLLATE "C", NULL::bytea, resource_version
+		FROM store.states AS s
+		UNION ALL
+		SELECT api_group, kind_version, kind, namespace, name, object,
+			substring(object #>> '{metadata,uid}',
+				'(?i)^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$')::uuid,
+			previous_create_revision, previous_mod_revision,
+			coalesce(substring(object #>> '{metadata,generation}', '^-?[0-9]{1,18}$')::bigint, 0),
+			nullif(nullif(object #> '{metadata,labels}', '{}'), 'null'), NULL::timestamptz,
+			origin, key, e.revision
+		FROM (SELECT *, store.decode(previous_value, previous_mod_revision, api_group,
+				kind_version, kind, namespace, name) AS object
+			FROM store.key_events WHERE kind IS NOT NULL) AS e
+	) AS state
+	-- The subqueries evaluate an inlined argument once instead of for each row.
+	WHERE (SELECT store_internal.check_revision(revision))
+		AND resource_version <= (SELECT revision) AND replaced > (SELECT revision);
+END;
+COMMENT ON FUNCTION store.objects_at(bigint) IS
+	'store.objects as of a revision';
+
+CREATE FUNCTION store.objects_at(at timestamptz)
+RETURNS SETOF store.objects
+LANGUAGE sql STABLE
+BEGIN ATOMIC
+	SELECT * FROM store.objects_at(store.revision_at(at));
+END;
+COMMENT ON FUNCTION store.objects_at(timestamptz) IS
+	'store.objects as of a time';
+
+-- Without this overload, an untyped literal would be ambiguous.
+CREATE FUNCTION store.objects_at(at text)
+RETURNS SETOF store.objects
+LANGUAGE sql STABLE
+BEGIN ATOMIC
+	SELECT * FROM store.objects_at(at::timestamptz);
+END;
+COMMENT ON FUNCTION store.objects_at(text) IS
+	'store.objects as of a time given as a string';
+
+CREATE FUNCTION store_internal.transitions
+(
+	since bigint,
+	until bigint,
+	of_kind text,
+	of_namespace text,
+	of_name text,
+	of_origin text
+)
+RETURNS TABLE (at timestamptz, resource_version bigint, ordinal integer, origin text,
+	api_group text, version text, kind text, namespace text, name text, before jsonb, after jsonb)
+LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	wanted text := '($3 IS NULL OR kind = $3) AND ($5 IS NULL OR name = $5)'
+		' AND ($4 IS NULL OR namespace = $4 OR $4 = '''' AND namespace IS NULL)';
+BEGIN
+	-- Row security may hide either state.
+	IF coalesce(of_origin = 'sql', has_table_privilege('store.events', 'SELECT')) THEN
+		RETURN QUERY EXECUTE format($query$
+			SELECT at, resource_version, ordinal, 'sql'::text, api_group, version, kind,
+				coalesce(s.namespace, e.namespace), name, s.previous, e.object
+			FROM (SELECT * FROM store.states WHERE type <> 'ADDED' AND %1$s) AS s
+			FULL JOIN (SELECT * FROM store.events WHERE type <> 'DELETED' AND %1$s) AS e
+				USING (resource_version, ordinal, at, api_group, version, kind, name)
+			$query$, wanted || ' AND resource_version > $1 AND resource_version <= $2')
+		USING since, until, of_kind, of_namespace, of_name;
+	END IF;
+
+	-- The new value is in the key's next event or in store.keys.  If it is a different
+	-- object, the write counts as a deletion and a creation.
+	IF coalesce(of_origin <> 'sql', has_table_privilege('store.key_events', 'SELECT')) THEN
+		RETURN QUERY EXECUTE format($query$
+			SELECT e.at, e.revision, e.ordinal, pair.*
+			FROM (SELECT * FROM store.key_events
+				WHERE revision > $1 AND revision <= $2 AND %1$s) AS e,
+			LATERAL (
+				SELECT origin, api_group, e.kind_version, kind, namespace, name,
+					(array_agg(object) FILTER (WHERE revision < e.revision))[1],
+					(array_agg(object) FILTER (WHERE revision = e.revision))[1]
+				FROM (
+					SELECT e.previous_value, e.previous_mod_revision, e.origin, e.api_group,
+						e.kind, e.namespace, e.name
+					UNION ALL
+					SELECT value, mod_revision, origin, api_group, kind, namespace, name
+					FROM store.keys WHERE key = e.key AND mod_revision = e.revision
+					UNION ALL
+					SELECT * FROM (SELECT previous_value, previous_mod_revision, origin,
+							api_group, kind, namespace, name
+						FROM store.key_events WHERE key = e.key AND revision > e.revision
+						ORDER BY revision LIMIT 1) AS next
+					WHERE previous_mod_revision = e.revision
+				) AS state (value, revision), store.decode(value, revision, api_group,
+					e.kind_version, kind, namespace, name) AS object
+				WHERE value IS NOT NULL AND %1$s
+				GROUP BY origin, api_group, kind, namespace, name) AS pair
+			$query$, wanted || ' AND kind IS NOT NULL AND ($6 IS NULL OR origin = $6)')
+		USING since, until, of_kind, of_namespace, of_name, of_origin;
+	END IF;
+END
+$$;
+COMMENT ON FUNCTION store_internal.transitions IS
+	'the object before and after each write in a range of revisions';
+
+CREATE FUNCTION store_internal.without_bookkeeping(object jsonb)
+RETURNS jsonb
+LANGUAGE plpgsql IMMUTABLE STRICT
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	applied CONSTANT text := 'kubectl.kubernetes.io/last-applied-configuration';
+	metadata jsonb := (object -> 'metadata') - '{resourceVersion,generation,managedFields}'::text[];
+BEGIN
+	IF metadata -> 'annotations' -> applied IS NOT NULL THEN
+		metadata := metadata #- ARRAY['annotations', applied];
+		IF metadata -> 'annotations' = '{}' THEN
+			metadata := metadata - 'annotations';
+		END IF;
+	END IF;
+	RETURN object || jsonb_build_object('metadata', metadata);
+END
+$$;
+COMMENT ON FUNCTION store_internal.without_bookkeeping IS
+	'an object without the metadata that store.changes omits';
+
+-- Ownership alone proves nothing: a writer may leave managedFields as they were.  The
+-- owner's entry must also be new, or have a new time.
+CREATE FUNCTION store_internal.field_manager(before jsonb, after jsonb, path text[])
+RETURNS text
+LANGUAGE plpgsql IMMUTABLE STRICT
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	entries jsonb := after #> '{metadata,managedFields}';
+	managers text[];
+	owned jsonb;
+	node jsonb;
+	step text;
+BEGIN
+	FOR i IN 0 .. coalesce(jsonb_array_length(entries), 0) - 1 LOOP
+		CONTINUE WHEN before #> '{metadata,managedFields}'
+			@> jsonb_build_array((entries -> i) - 'fieldsV1');
+		owned := nullif(entries -> i -> 'fieldsV1', '{}');
+		node := after;
+		FOREACH step IN ARRAY path LOOP
+			-- An empty set owns an atomic value with everything in it.
+			EXIT WHEN owned IS NULL OR owned = '{}';
+			IF jsonb_typeof(node) = 'array' THEN
+				owned := (SELECT value FROM jsonb_each(owned) WHERE CASE WHEN key ~ '^[kv]:'
+					THEN node -> step::integer @> substr(key, 3)::jsonb END LIMIT 1);
+			ELSE
+				owned := owned -> ('f:' || step);
+			END IF;
+			node := node #> ARRAY[step];
+		END LOOP;
+		IF owned IS NOT NULL THEN
+			managers := managers || (entries -> i ->> 'manager');
+		END IF;
+	END LOOP;
+	RETURN CASE WHEN cardinality(managers) = 1 THEN managers[1] END;
+EXCEPTION
+	-- etcd clients can store malformed managedFields.
+	WHEN data_exception OR program_limit_exceeded THEN
+		RETURN NULL;
+END
+$$;
+COMMENT ON FUNCTION store_internal.field_manager IS
+	'the manager that set a field in a write, if managedFields prove it';
+
+CREATE FUNCTION store.changes
+(
+	since timestamptz,
+	until timestamptz DEFAULT NULL,
+	kind text DEFAULT NULL,
+	namespace text DEFAULT NULL,
+	name text DEFAULT NULL,
+	origin text DEFAULT NULL
+)
+RETURNS TABLE (at timestamptz, resource_version bigint, ordinal integer, type text, origin text,
+	api_group text, version text, kind text, namespace text, name text,
+	path text, old_value jsonb, new_value jsonb, manager text)
+LANGUAGE sql STABLE
+SET jit = off
+BEGIN ATOMIC
+	SELECT t.at, t.resource_version, t.ordinal,
+		CASE WHEN before IS NULL THEN 'ADDED' WHEN after IS NULL THEN 'DELETED' ELSE 'MODIFIED' END,
+		t.origin, t.api_group, t.version, t.kind, t.namespace, t.name, pointer, a, b,
+		CASE WHEN b IS NOT NULL AND pointer <> ''
+			THEN store_internal.field_manager(before, after, steps) END
+	FROM store_internal.transitions(store_internal.revision_since(since),
+		store_internal.revision_since(coalesce(until, 'infinity')),
+		kind, namespace, name, origin) AS t,
+	LATERAL (
+		WITH RECURSIVE field (steps, pointer, a, b, descend) AS (
+			SELECT '{}'::text[], '', store_internal.without_bookkeeping(before),
+				store_internal.without_bookkeeping(after),
+				before IS NOT NULL AND after IS NOT NULL
+					AND (t.origin = 'sql' OR NOT after ? 'unreadable')
+			UNION ALL
+			SELECT steps || step, pointer || '/' || replace(replace(step, '~', '~0'), '/', '~1'),
+				x, y, CASE jsonb_typeof(x) || ' ' || jsonb_typeof(y)
+					WHEN 'object object' THEN true
+					WHEN 'array array' THEN jsonb_array_length(x) = jsonb_array_length(y)
+					ELSE false END
+			FROM field, LATERAL (
+				SELECT key, a -> key, b -> key FROM jsonb_object_keys(
+					CASE WHEN descend AND jsonb_typeof(a) = 'object' THEN a || b END) AS key
+				UNION ALL
+				SELECT i::text, a -> i, b -> i FROM generate_series(0, jsonb_array_length(
+					CASE WHEN descend AND jsonb_typeof(a) = 'array' THEN a END) - 1) AS i
+			) AS child (step, x, y)
+			WHERE descend AND x IS DISTINCT FROM y)
+		SELECT * FROM field WHERE NOT descend) AS leaf
+	ORDER BY t.resource_version, t.ordinal, before IS NULL, pointer COLLATE "C";
+END;
+COMMENT ON FUNCTION store.changes IS
+	'one row for each field that changed in a period, oldest first';
+
+CREATE FUNCTION store.quantity(quantity text)
+RETURNS numeric
+LANGUAGE plpgsql IMMUTABLE STRICT PARALLEL SAFE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	suffix text COLLATE "C" := ltrim(quantity, '+-.0123456789');
+	amount numeric;
+BEGIN
+	IF length(quantity) > 1000 OR quantity COLLATE "C" !~
+		'^[+-]?([0-9]+(\.[0-9]*)?|\.[0-9]+)([numkMGTPE]|[KMGTPE]i|[eE][+-]?0*[0-9]{1,3})?$'
+	THEN
+		RAISE 'invalid quantity "%"', left(quantity, 100)
+			USING ERRCODE = 'invalid_text_representation',
+			HINT = 'Use a number with an optional suffix or an exponent of up to 3 digits,'
+				' such as 500m, 1.5Gi or 2e3.';
+	END IF;
+	amount := left(quantity, length(quantity) - length(suffix))::numeric;
+	IF suffix LIKE '_i' THEN
+		amount := sign(amount) * least(9223372036854775807,
+			abs(amount) * (1::bigint << 10 * strpos('KMGTPE', left(suffix, 1))));
+	ELSIF length(suffix) = 1 THEN
+		amount := amount * ('1e' || 3 * (strpos('num kMGTPE', suffix) - 4))::numeric;
+	ELSE
+		amount := quantity::numeric;
+	END IF;
+	-- Kubernetes rounds away from zero, to nine decimal places.
+	RETURN trim_scale(sign(amount) * ceil(abs(amount) * 1e9) * 1e-9);
+END
+$$;
+COMMENT ON FUNCTION store.quantity IS
+	'numeric value of a Kubernetes quantity, such as 500m or 1.5Gi';
+
+INSERT INTO store_internal.new_privileges
+SELECT profile, 'EXECUTE ON FUNCTION store.history_start, store.revision_at, store.changes,'
+	' store.objects_at(bigint), store.objects_at(timestamptz), store.objects_at(text),'
+	' store.quantity, store_internal.revision_since, store_internal.check_revision,'
+	' store_internal.transitions, store_internal.without_bookkeeping, store_internal.field_manager'
+FROM unnest('{read,keys}'::text[]) AS profile;
+
+------------------------------------------------------------------------------
+-- Before release 0.1, the eleventh argument of store.patch() was the subresource; now it is
+-- the TTL.  An untyped literal in that position resolves to this overload, which accepts both.
+------------------------------------------------------------------------------
+
+CREATE FUNCTION store.patch
+(
+	kind text,
+	name text,
+	patch jsonb,
+	namespace text,
+	api_version text,
+	type text,
+	expected bigint,
+	reason text,
+	field_manager text,
+	force boolean,
+	ttl_or_subresource text
+)
+RETURNS store.result
+LANGUAGE sql VOLATILE PARALLEL UNSAFE
+RETURN CASE WHEN ttl_or_subresource ~* '[0-9]|infinity'
+	THEN store.patch(kind, name, patch, namespace, api_version, type, expected, reason,
+		field_manager, force, ttl => ttl_or_subresource::interval)
+	ELSE store.patch(kind, name, patch, namespace, api_version, type, expected, reason,
+		field_manager, force, subresource => ttl_or_subresource) END;
+COMMENT ON FUNCTION
+	store.patch(text, text, jsonb, text, text, text, bigint, text, text, boolean, text) IS
+	'store.patch() with eleven positional arguments: the last is the TTL if it contains a digit,'
+	' otherwise the subresource';
+
+------------------------------------------------------------------------------
+-- Privileges
+------------------------------------------------------------------------------
+
+DO $$
+BEGIN
+	EXECUTE format('CREATE VIEW store_internal.added_privileges AS SELECT *'
+			' FROM unnest(%L::text[], %L::text[]) AS added (profile, privilege)',
+			array_agg(profile), array_agg(privilege))
+		FROM store_internal.new_privileges;
+END
+$$;
+DROP TABLE store_internal.new_privileges;
+COMMENT ON VIEW store_internal.added_privileges IS
+	'privileges on objects added after release 0.1, by the store.grant_*() that confers them';
+
+CREATE FUNCTION store_internal.grant_added(profile text, role regrole)
+RETURNS void
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	added record;
+BEGIN
+	FOR added IN SELECT * FROM store_internal.added_privileges AS a
+		WHERE a.profile = grant_added.profile
+			OR (a.profile, grant_added.profile) = ('read', 'write')
+	LOOP
+		EXECUTE format('GRANT %s TO %s', added.privilege, role);
+	END LOOP;
+END
+$$;
+COMMENT ON FUNCTION store_internal.grant_added IS
+	'grant a role one profile of store_internal.added_privileges';
+
+CREATE OR REPLACE FUNCTION store.grant_read
+(
+	role regrole,
+	api_group text DEFAULT NULL,
+	kind text DEFAULT NULL,
+	namespace text DEFAULT NULL,
+	origin text DEFAULT 'sql'
+)
+RETURNS void
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	PERFORM store_internal.set_policy(true, 'read', role,
+		store_internal.object_condition(api_group, kind, namespace, origin),
+		origin IS DISTINCT FROM 'sql');
+	IF origin IS DISTINCT FROM 'sql' THEN
+		EXECUTE format('GRANT SELECT ON store.keys, store.key_events, store.objects,'
+			' store.object_events, store.object_states TO %s', role);
+		EXECUTE format('GRANT EXECUTE ON FUNCTION store.decode TO %s', role);
+	END IF;
+	EXECUTE format('GRANT USAGE ON SCHEMA store TO %s', role);
+	EXECUTE format('GRANT SELECT ON store.resources, store.events, store.states TO %s', role);
+	EXECUTE format('GRANT EXECUTE ON FUNCTION store.get, store.list, store.list_page,'
+		' store.export, store.matches, store.barrier, store.wait_for, store.watch,'
+		' store.diff TO %s', role);
+	PERFORM store_internal.grant_added('read', role);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION store.grant_write
+(
+	role regrole,
+	api_group text DEFAULT NULL,
+	kind text DEFAULT NULL,
+	namespace text DEFAULT NULL
+)
+RETURNS void
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	PERFORM store_internal.set_policy(true, 'write', role,
+		store_internal.object_condition(api_group, kind, namespace));
+	EXECUTE format('GRANT USAGE ON SCHEMA store TO %s', role);
+	EXECUTE format('GRANT SELECT ON store.resources, store.events, store.states TO %s', role);
+	EXECUTE format('GRANT USAGE ON TYPE store.result TO %s', role);
+	EXECUTE format('GRANT EXECUTE ON FUNCTION store.get, store.list, store.list_page,'
+		' store.export, store.matches, store.barrier, store.wait_for, store.watch, store.diff,'
+		' store."create", store.put, store."update", store.patch, store.apply, store."delete",'
+		' store.txn, store.import, store.register_schema, store.register TO %s', role);
+	EXECUTE format('GRANT USAGE ON SCHEMA store_internal TO %s', role);
+	EXECUTE format('GRANT EXECUTE ON FUNCTION store.lead, store.resign,'
+		' store_internal.take_lease TO %s', role);
+	PERFORM store_internal.grant_added('write', role);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION store.grant_keys
+(
+	role regrole,
+	access text,
+	key bytea DEFAULT '',
+	range_end bytea DEFAULT NULL
+)
+RETURNS void
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	IF access IS NULL OR access NOT IN ('read', 'write') THEN
+		RAISE 'invalid access "%"', access USING ERRCODE = 'invalid_parameter_value',
+			HINT = 'Use "read", or "write" for both.';
+	END IF;
+	PERFORM store_internal.set_policy(true, access, role,
+		store_internal.key_condition(key, range_end), true);
+	EXECUTE format('GRANT EXECUTE ON FUNCTION store_internal.etcd_calls TO %s', role);
+	EXECUTE format('GRANT USAGE ON SCHEMA store, store_internal TO %s', role);
+	EXECUTE format('GRANT SELECT ON store.keys, store.key_events, store.objects,'
+		' store.object_events, store.object_states TO %s', role);
+	IF access = 'write' THEN
+		EXECUTE format('GRANT INSERT ON store.keys TO %s', role);
+	END IF;
+	EXECUTE format('GRANT EXECUTE ON FUNCTION store.barrier, store.decode,'
+		' store_internal.etcd_call, store_internal.etcd_changes TO %s', role);
+	PERFORM store_internal.grant_added('keys', role);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION store.grant_monitor(role regrole)
+RETURNS void
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	EXECUTE format('GRANT USAGE ON SCHEMA store TO %s', role);
+	EXECUTE format('GRANT SELECT ON store.status, store.members, store.progress_copy,'
+		' store.stat_raft, store.stat_peers, store.stat_apply, store.stat_requests,'
+		' store.stat_latency, store.stat_watch, store.stat_disk, store.stat_refused,'
+		' store.stat_etcd TO %s', role);
+	EXECUTE format('GRANT EXECUTE ON FUNCTION store.health,'
+		' store_internal.node_status, store_internal.member_status, store_internal.copy_status,'
+		' store_internal.stat_get_raft, store_internal.stat_get_peers,'
+		' store_internal.stat_get_apply, store_internal.stat_get_requests,'
+		' store_internal.stat_get_latency, store_internal.stat_get_watch,'
+		' store_internal.stat_get_disk, store_internal.stat_get_refused,'
+		' store_internal.stat_get_etcd TO %s', role);
+	PERFORM store_internal.grant_added('monitor', role);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION store.grant_admin(role regrole)
+RETURNS void
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	PERFORM store_internal.set_policy(true, 'admin', role);
+	PERFORM store.grant_write(role);
+	PERFORM store.grant_read(role, origin => NULL);
+	PERFORM store.grant_monitor(role);
+	EXECUTE format('GRANT EXECUTE ON FUNCTION store.admit, store.compact, store.leave,'
+		' store.remove_member, store.promote, store.transfer_leadership, store.stat_reset,'
+		' store.verify TO %s', role);
+	PERFORM store_internal.grant_added('admin', role);
+END
+$$;
+
+CREATE OR REPLACE FUNCTION store.grant_peer(role regrole, member integer DEFAULT NULL)
+RETURNS void
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	PERFORM store_internal.set_policy(member IS NULL, 'peer', role);
+	PERFORM store_internal.set_policy(member IS NOT NULL, 'member', role);
+	EXECUTE format('GRANT USAGE ON SCHEMA store, store_internal TO %s', role);
+	EXECUTE format('GRANT SELECT ON store.raft_state, store.raft_resources, store.raft_events,'
+		' store.raft_keys, store.raft_leases, store.raft_key_events TO %s', role);
+	EXECUTE format('GRANT EXECUTE ON FUNCTION store_internal.raft_receive,'
+		' store_internal.raft_identity, store_internal.raft_admit, store_internal.raft_steer,'
+		' store_internal.raft_lease, store_internal.raft_secret, store_internal.raft_copy,'
+		' store_internal.raft_digest, store_internal.raft_bytes,'
+		' store_internal.raft_client_urls TO %s', role);
+	EXECUTE format('GRANT EXECUTE ON PROCEDURE store_internal.raft_stream TO %s', role);
+	-- A library that the database wants, and that is missing, would keep the members
+	-- out.  This one is loaded already.
+	EXECUTE format('ALTER ROLE %s IN DATABASE %I SET session_preload_libraries = store',
+		role, current_database());
+	IF member IS NULL THEN
+		EXECUTE format('ALTER ROLE %s IN DATABASE %I RESET store.peer_member',
+			role, current_database());
+	ELSE
+		EXECUTE format('ALTER ROLE %s IN DATABASE %I SET store.peer_member = %s',
+			role, current_database(), member);
+	END IF;
+	PERFORM store_internal.grant_added('peer', role);
+END
+$$;
+
+-- New objects grant nothing to PUBLIC or to roles named by default privileges.
+DO $$
+DECLARE
+	statement text;
+BEGIN
+	FOR statement IN
+		SELECT DISTINCT format('REVOKE ALL ON %s %s FROM %s', class,
+			(pg_identify_object(classid, objid, 0)).identity,
+			coalesce(nullif(grantee, 0)::regrole::text, 'PUBLIC'))
+		FROM (SELECT 'ROUTINE', tableoid, oid, proowner, coalesce(proacl, acldefault('f', proowner))
+				FROM pg_proc
+			UNION ALL
+			SELECT 'TABLE', tableoid, oid, relowner, relacl FROM pg_class
+			UNION ALL
+			SELECT 'TYPE', tableoid, oid, typowner, coalesce(typacl, acldefault('T', typowner))
+				FROM pg_type
+				WHERE typelem = 0
+					AND typrelid NOT IN (SELECT oid FROM pg_class WHERE relkind <> 'c')
+			) AS object (class, classid, objid, owner, acl)
+		JOIN pg_depend USING (classid, objid), aclexplode(acl)
+		WHERE deptype = 'e' AND refobjid = (SELECT oid FROM pg_extension WHERE extname = 'store')
+			AND (classid, objid) NOT IN (TABLE store_internal.old_objects) AND grantee <> owner
+	LOOP
+		EXECUTE statement;
+	END LOOP;
+END
+$$;
+DROP TABLE store_internal.old_objects;
+
+-- Extend earlier calls of store.grant_*() to the new objects.  Each profile is recognized
+-- by a function that it grants.  Only the privileges of pg_monitor belong to the extension.
+CREATE FUNCTION store_internal.execute_outside_extension(statement text)
+RETURNS void
+LANGUAGE C VOLATILE STRICT
+AS 'MODULE_PATHNAME', 'store_execute_outside_extension';
+
+SELECT store_internal.grant_added('monitor', 'pg_monitor')
+WHERE has_function_privilege('pg_monitor', 'store_internal.stat_get_raft()', 'EXECUTE');
+
+SELECT store_internal.execute_outside_extension(
+	format('SELECT store_internal.grant_added(%L, %s)', profile, grantee))
+FROM (VALUES ('read', 'store.export'), ('write', 'store.import'),
+		('keys', 'store_internal.etcd_calls'), ('monitor', 'store_internal.stat_get_raft'),
+		('admin', 'store.remove_member'), ('peer', 'store_internal.raft_receive')
+	) AS marker (profile, function)
+JOIN pg_proc ON oid = function::regproc, aclexplode(proacl)
+WHERE grantee NOT IN (0, proowner);
+
+-- The bare name stands for both overloads; see src/admin/old_signatures.c.
+SELECT store_internal.execute_outside_extension(
+	format('GRANT EXECUTE ON FUNCTION store.patch TO %s %s',
+		coalesce(nullif(grantee, 0)::regrole::text, 'PUBLIC'),
+		CASE WHEN is_grantable THEN 'WITH GRANT OPTION' END))
+FROM pg_proc, aclexplode(proacl)
+WHERE pronamespace = 'store'::regnamespace AND proname = 'patch' AND grantee <> proowner;
+
+DROP FUNCTION store_internal.execute_outside_extension;
