@@ -417,6 +417,11 @@ AS 'MODULE_PATHNAME', 'store_etcd_snapshot';
 COMMENT ON FUNCTION store_internal.etcd_snapshot IS
 	'the responses to an etcd client''s Snapshot request';
 
+COMMENT ON FUNCTION store_internal.etcd_calls IS
+	'executes a batch of etcd requests, each as its own role (null: the current one);'
+	' a PostgreSQL error is byte 255, the SQLSTATE and the message;'
+	' a long response has one row per megabyte, each beginning with byte 253';
+
 CREATE FUNCTION store.restore_snapshot(path text, dry_run boolean DEFAULT false)
 RETURNS bigint
 LANGUAGE C VOLATILE

@@ -29,9 +29,6 @@
 
 STORE_FUNCTION(store_raft_client_urls);
 
-/* Clients ask for the version to know what the server can do. */
-#define ETCD_VERSION	"3.6.0"
-
 /* A member that does not answer in this time is listed with the URLs that it published. */
 #define URLS_TIMEOUT_MS	1000
 #define URLS_SECTION	"client_urls"

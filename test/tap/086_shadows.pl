@@ -218,6 +218,16 @@ my @calls = (
 	"SELECT store.put('$pod')",
 	q{SELECT store.grant_read('owner', '', 'Pod', 'n', '/r'),
 		store.revoke_read('owner', '', 'Pod', 'n', '/r')},
+	q{SELECT store.objects_at(4), store.objects_at(pg_catalog.now()), store.objects_at('now'),
+		store.revision_at('now'), store.quantity('500m')},
+	'SELECT store.changes(store.history_start())',
+	q{SELECT store.snapshot(), store_internal.etcd_snapshot('postgres')},
+	'SELECT store.check_members(), store.export_access(), store_internal.raft_probe()',
+	'TABLE store.certificates; TABLE store.member_config',
+	q{SELECT store_internal.find_garbage('{00000000-0000-0000-0000-000000000000}', 1, 0)},
+	q{SELECT store.patch('Pod', 'a', '{}', 'n', 'v1', 'merge', NULL, 'operator', NULL, false,
+		'status')},
+	q{SELECT store.restore_snapshot('none')},
 	'SELECT store.barrier(), store.wait_for(2), store.compact(2)',
 	q{SELECT store.grant_read('owner'), store.grant_write('owner', 'apps', 'Deployment', ''),
 		store.grant_read('owner', kind => 'Pod', origin => '/registry/'),
@@ -254,8 +264,8 @@ ok( $node->poll_query_until('postgres', q{SELECT string_agg(proname, ' ' ORDER B
 		FROM pg_proc p
 		WHERE pronamespace::regnamespace::text ~ '^store' AND prorettype <> 'trigger'::regtype
 			AND pg_stat_get_function_calls(oid) IS NULL},
-		'join keep_identity raft_admit raft_receive raft_stream recover_without_quorum'
-		  . ' restore_as_new_cluster'),
+		'join keep_identity raft_admit raft_evict raft_pledge raft_receive raft_stream'
+		  . ' recover_without_quorum rejoin restore_as_new_cluster restore_snapshot'),
 	'all were called but those that need another member');
 
 done_testing();
