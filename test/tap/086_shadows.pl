@@ -260,12 +260,14 @@ for my $call (@calls)
 	note("$call: $error") if $ret;
 }
 is_deeply(\@trapped, [ @calls[ 0 .. 2 ] ], 'the traps work, and no call of the store meets one');
+
+# The overload of patch() is inlined, so its call is not counted.
 ok( $node->poll_query_until('postgres', q{SELECT string_agg(proname, ' ' ORDER BY proname)
 		FROM pg_proc p
 		WHERE pronamespace::regnamespace::text ~ '^store' AND prorettype <> 'trigger'::regtype
 			AND pg_stat_get_function_calls(oid) IS NULL},
-		'join keep_identity raft_admit raft_evict raft_pledge raft_receive raft_stream'
-		  . ' recover_without_quorum rejoin restore_as_new_cluster restore_snapshot'),
+		'join keep_identity patch raft_admit raft_evict raft_pledge raft_receive raft_stream'
+		  . ' recover_without_quorum rejoin restore_as_new_cluster'),
 	'all were called but those that need another member');
 
 done_testing();
