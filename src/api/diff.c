@@ -60,7 +60,7 @@ store_diff(PG_FUNCTION_ARGS)
 	ResourceKey of_schema;
 	Schema		schema;
 	FieldWriter writer = {.schema = &schema};
-	ApplyChange *changes;
+	ApplyChange *volatile changes = NULL;
 	Jsonb	   *result;
 	Jsonb	   *registered = NULL;
 	Jsonb	   *current;
