@@ -432,6 +432,10 @@ read_changes(ChangesRequest *request, ReturnSetInfo *result)
 	return last;
 }
 
+/*
+ * Read, and wait once if there is nothing.  A wake-up without changes, as after a restart of
+ * the workers, ends the call too: its cause would end every further wait at once.
+ */
 static int64
 read_or_wait(ChangesRequest *request, ReturnSetInfo *result)
 {
@@ -439,7 +443,7 @@ read_or_wait(ChangesRequest *request, ReturnSetInfo *result)
 	uint64		known = pg_atomic_read_u64(&progress->applied_index);
 	int64		complete = read_changes(request, result);
 
-	while (complete == request->after && request->next_ordinal == 0 && request->timeout_ms > 0)
+	if (complete == request->after && request->next_ordinal == 0 && request->timeout_ms > 0)
 	{
 		StatementPause pause;
 		bool		woken;
@@ -447,9 +451,8 @@ read_or_wait(ChangesRequest *request, ReturnSetInfo *result)
 		statement_pause(result, &pause);
 		woken = watchers_sleep(&known, deadline);
 		statement_resume(&pause);
-		if (!woken)
-			break;
-		complete = read_changes(request, result);
+		if (woken)
+			complete = read_changes(request, result);
 	}
 	return complete;
 }
