@@ -144,6 +144,7 @@ for my $document (@documents)
 
 	$subnet++;
 	local $ENV{HOME} = $folder;
+	local $ENV{NSS_WRAPPER_DISABLE_DEEPBIND} = 1;    # AddressSanitizer refuses it
 	local $ENV{NSS_WRAPPER_HOSTS} = "$folder/hosts";
 	append_to_file($ENV{NSS_WRAPPER_HOSTS},
 		join('', map { "$network.$subnet." . ($_ + 1) . " $hosts[$_]\n" } 0 .. $#hosts));
