@@ -62,7 +62,7 @@ sub put
 sub listener
 {
 	my (@channels) = @_;
-	my $session = $node->background_psql('postgres');
+	my $session = $node->background_psql('postgres', timeout => 900);
 
 	$session->query_safe(qq{LISTEN "$_"}) for @channels;
 	return $session;
