@@ -225,7 +225,7 @@ authorize_move_leader(const EtcdClient *client, const EtcdRequest *request)
 	return may ? NULL : &ETCD_DENIED;
 }
 
-/* Require all that etcd's role root can do: whoever manages users can create one with it. */
+/* Require all that etcd's role root can do: user management can grant that role. */
 const EtcdError *
 authorize_admin(const EtcdClient *client, const EtcdRequest *request)
 {

@@ -8,7 +8,7 @@
  * PostgreSQL role only if it could SET it, and as an etcd user only if it is the
  * endpoint's.
  *
- * etcd serves everybody while auth is disabled.  Here that takes an anonymous role
+ * etcd serves all clients while auth is disabled.  Here that takes an anonymous role
  * as well; without one, users keep their passwords and permissions either way.
  *
  * Copyright (c) 2026, store contributors
