@@ -21,6 +21,7 @@ MYPY_VERSION=2.5.0
 PYTHON_LINTERS=ruff-$RUFF_VERSION-mypy-$MYPY_VERSION
 GO_VERSION=1.26
 ETCD_VERSION=3.7.4
+KINE_VERSION=0.17.8
 
 is_cached()
 {
@@ -103,6 +104,37 @@ provide_etcdctl()
 {
 	cached "go/etcdctl-$ETCD_VERSION" install_etcdctl &&
 		say "$STORE_CACHE/go/etcdctl-$ETCD_VERSION/bin"
+}
+
+# "go install" refuses these modules because of their replace directives.
+install_etcd()
+{
+	local program module
+
+	PATH=$(provide_go):$PATH
+	mkdir "$1" && cd "$1" && go mod init etcd || return
+	for program in server etcdctl etcdutl; do
+		module=go.etcd.io/etcd/$program/v3
+		go get "$module@v$ETCD_VERSION" && go build -o "bin/${program/server/etcd}" "$module" ||
+			return
+	done
+}
+
+# Print the directory of etcd, etcdctl and etcdutl.
+provide_etcd()
+{
+	cached "etcd-$ETCD_VERSION" install_etcd && say "$STORE_CACHE/etcd-$ETCD_VERSION/bin"
+}
+
+install_kine()
+{
+	CGO_ENABLED=0 GOBIN=$1/bin "$(provide_go)/go" install "github.com/k3s-io/kine@v$KINE_VERSION"
+}
+
+# Print the directory of kine, which includes its PostgreSQL driver.
+provide_kine()
+{
+	cached "kine-$KINE_VERSION" install_kine && say "$STORE_CACHE/kine-$KINE_VERSION/bin"
 }
 
 # conda-forge's PGXS describes the compiler and C library that built it, and lacks
