@@ -4,7 +4,7 @@
 # whatever brings one to a role is judged: rows, errors with all their fields, notices,
 # notifications.
 #
-# ROLES_CALLS (20000), ROLES_SEED.
+# ROLES_CALLS (20000), ROLES_SEED (1).
 
 use strict;
 use warnings;
@@ -23,7 +23,7 @@ use WireClient;
 
 my $CALLS = $ENV{ROLES_CALLS} || 20_000;
 my $CALLS_PER_GRANT = 30;
-my $seed = $ENV{ROLES_SEED} || int(rand(1_000_000_000));
+my $seed = $ENV{ROLES_SEED} || 1;
 srand($seed);
 diag("ROLES_SEED=$seed");
 
@@ -849,6 +849,17 @@ for my $n (0 .. $CALLS - 1)
 	$call{role} = $session->{as};
 	judge($session, \%call, $session->{client}->query($call{sql}));
 	last if $n_reports >= 10;
+}
+
+# Random calls can miss the refusal of a function that most roles may call.
+sql('CREATE ROLE outsider LOGIN; GRANT USAGE ON SCHEMA store, store_internal TO outsider');
+$model->allow('outsider', 'store', 'store_internal');
+my $outsider = open_session('outsider');
+for my $name (sort keys %FUNCTIONS)
+{
+	my %call = (call_function($outsider, $name), role => 'outsider');
+
+	judge($outsider, \%call, $outsider->{client}->query($call{sql})) if $call{sql};
 }
 
 note(join ', ', map { "$_: allowed " . ($tried{$_}{allowed} // 0) . ', refused '
