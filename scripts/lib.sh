@@ -257,8 +257,8 @@ enter_workshop()
 	fi
 	WORKSHOP=$folder
 
-	# A larger set of manifests may lie beside the checkout.
-	manifests=${STORE_MANIFESTS:-../shared/data/manifests.jsonl}
+	# The unprivileged user may be unable to read the original.
+	manifests=${STORE_MANIFESTS:-}
 	if [ -r "$manifests" ]; then
 		cp "$manifests" "$WORKSHOP/manifests.jsonl"
 		chmod 644 "$WORKSHOP/manifests.jsonl"

@@ -14,6 +14,8 @@ cmp_ok(scalar @lines, '>', 20, 'there are manifests to put: ' . scalar @lines);
 
 my $cluster = StoreCluster->new;
 my @sessions = map { $_->background_psql('postgres') } $cluster->nodes;
+# Storing a CustomResourceDefinition raises a notice, which query_safe() takes for a failure.
+$_->query_safe('SET client_min_messages = warning') for @sessions;
 
 # The next node is asked before the previous one's followers had a reason to
 # tell it: order and visibility are the store's business.

@@ -13,6 +13,8 @@ my $json = JSON::PP->new->canonical->allow_nonref;
 my @objects = map { $json->decode($_) } StoreCluster::manifests();
 my $cluster = StoreCluster->new;
 my @sessions = map { $_->background_psql('postgres') } $cluster->nodes;
+# Storing a CustomResourceDefinition raises a notice, which query_safe() takes for a failure.
+$_->query_safe('SET client_min_messages = warning') for @sessions;
 my $turn = 0;
 my %refused;
 

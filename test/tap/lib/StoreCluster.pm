@@ -709,14 +709,13 @@ sub link_from
 =item manifests()
 
 Real objects, a line of JSON each: of the file named by STORE_MANIFESTS, or of
-the larger set that may lie beside the checkout, or of the product's own.
+the demo data.
 
 =cut
 
 sub manifests
 {
-	my ($file) = grep { defined && -r } $ENV{STORE_MANIFESTS}, '../shared/data/manifests.jsonl';
-	my @files = $file // sort glob('scripts/demo-data/*.jsonl');
+	my @files = $ENV{STORE_MANIFESTS} || sort glob('scripts/demo-data/*.jsonl');
 
 	note("manifests of @files");
 	return grep { /\S/ } map { split /\n/, slurp_file($_) } @files;
