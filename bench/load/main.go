@@ -30,6 +30,12 @@ var (
 	clients   = flag.Int("clients", 64, "concurrent requests")
 	duration  = flag.Duration("duration", 3*time.Second, "length of a timed workload")
 	leaseTTL  = flag.Int64("ttl", 0, "TTL of etcd leases in seconds; fill attaches its keys to one")
+
+	first       = flag.Int("first", 0, "number of objects that fill skips")
+	operations  = flag.Int("operations", 0, "number of updates or reads, instead of a duration")
+	limit       = flag.Int("limit", 500, "objects in a page of list")
+	pages       = flag.Int("pages", 0, "number of pages after which list stops")
+	anyRevision = flag.Bool("any-revision", false, "update only compares that the key exists")
 )
 
 type figures map[string]float64

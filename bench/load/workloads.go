@@ -3,6 +3,7 @@ package main
 import (
 	"log"
 	"math/rand/v2"
+	"runtime/debug"
 	"sync"
 	"time"
 
@@ -12,17 +13,19 @@ import (
 var workloads = map[string]func(run) figures{
 	"fill": run.fill, "update": run.update, "read": run.read, "list": run.list,
 	"delete": run.delete, "revoke": run.revoke, "grant": run.grant, "keepalive": run.keepAlive,
+	"create": run.create, "trickle": run.trickle,
 }
 
 func (r run) fill() figures {
 	const batch = 100
+	debug.SetGCPercent(1000)
 	lease := clientv3.NoLease
 	if *leaseTTL > 0 {
 		lease = must(r.members[0].Grant(r, *leaseTTL)).ID
 	}
-	result := r.repeat((*count+batch-1)/batch, func(member *clientv3.Client, _, i int) {
+	result := r.repeat((*count-*first+batch-1)/batch, func(member *clientv3.Client, _, i int) {
 		var puts []clientv3.Op
-		for n := i * batch; n < min((i+1)*batch, *count); n++ {
+		for n := *first + i*batch; n < min(*first+(i+1)*batch, *count); n++ {
 			key := r.prefix + r.key(n)
 			puts = append(puts, clientv3.OpPut(key, r.value(n), clientv3.WithLease(lease)))
 		}
@@ -32,10 +35,27 @@ func (r run) fill() figures {
 	return result
 }
 
+// create fills with kube-apiserver's request, one object at a time.
+func (r run) create() figures {
+	result := r.repeat(*count, func(_ *clientv3.Client, _, n int) {
+		key := r.prefix + r.key(n)
+		if !must(r.members[0].Txn(r).If(clientv3.Compare(clientv3.ModRevision(key), "=", 0)).
+			Then(clientv3.OpPut(key, r.value(n))).Commit()).Succeeded {
+			log.Fatal("unexpected conflict on ", key)
+		}
+	})
+	result["bytes"] = float64(len(r.value(0)))
+	return result
+}
+
 // update sends kube-apiserver's compare-and-swap while every member has a watcher. Its time
 // includes the delivery of the last event.
 func (r run) update() figures {
-	stored := must(r.members[0].Get(r, r.prefix, clientv3.WithPrefix(), clientv3.WithKeysOnly()))
+	var listing []clientv3.OpOption
+	if !*anyRevision {
+		listing = append(listing, clientv3.WithPrefix(), clientv3.WithKeysOnly())
+	}
+	stored := must(r.members[0].Get(r, r.prefix, listing...))
 	revisions := map[string]*int64{}
 	for _, kv := range stored.Kvs {
 		revisions[string(kv.Key)] = &kv.ModRevision
@@ -52,18 +72,22 @@ func (r run) update() figures {
 		}()
 	}
 	start := time.Now()
-	result := r.repeat(0, func(member *clientv3.Client, client, _ int) {
+	result := r.repeat(*operations, func(member *clientv3.Client, client, _ int) {
 		// Each client has its own objects, so no comparison fails.
 		n := rand.N(*count / *clients)**clients + client
 		key := r.prefix + r.key(n)
 		undelivered.Add(len(r.members))
+		operator, revision := "=", revisions[key]
+		if *anyRevision {
+			operator, revision = ">", new(int64)
+		}
 		response := must(member.Txn(r).
-			If(clientv3.Compare(clientv3.ModRevision(key), "=", *revisions[key])).
+			If(clientv3.Compare(clientv3.ModRevision(key), operator, *revision)).
 			Then(clientv3.OpPut(key, r.value(n))).Else(clientv3.OpGet(key)).Commit())
 		if !response.Succeeded {
 			log.Fatal("unexpected conflict on ", key)
 		}
-		*revisions[key] = response.Header.Revision
+		*revision = response.Header.Revision
 	})
 	timeout := time.AfterFunc(time.Minute, func() { log.Fatal("watch events are missing") })
 	undelivered.Wait()
@@ -73,37 +97,57 @@ func (r run) update() figures {
 }
 
 func (r run) read() figures {
-	return r.repeat(0, func(member *clientv3.Client, _, _ int) {
+	return r.repeat(*operations, func(member *clientv3.Client, _, _ int) {
 		must(member.Get(r, r.prefix+r.key(rand.N(*count))))
 	})
 }
 
-// list reads all objects in pages of 500 at one revision, during 100 writes per second.
-func (r run) list() figures {
-	ticker := time.NewTicker(10 * time.Millisecond)
-	defer ticker.Stop()
-	go func() {
-		for range ticker.C {
-			n := rand.N(*count)
-			if _, err := r.members[0].Put(r, r.prefix+r.key(n), r.value(n)); r.Err() == nil {
-				must(n, err)
+// writeSteadily makes 100 writes per second, if their latency stays below 80 ms.
+func (r run) writeSteadily() {
+	const writers = 8
+	ticks := time.Tick(10 * time.Millisecond)
+	for writer := range writers {
+		go func() {
+			for range ticks {
+				n := rand.N(*count/writers)*writers + writer
+				if _, err := r.members[0].Put(r, r.prefix+r.key(n), r.value(n)); r.Err() == nil {
+					must(n, err)
+				}
 			}
-		}
-	}()
-	return r.repeat(1, func(member *clientv3.Client, _, _ int) {
+		}()
+	}
+}
+
+func (r run) trickle() figures {
+	r.writeSteadily()
+	time.Sleep(*duration)
+	return figures{"seconds": duration.Seconds()}
+}
+
+// list reads the objects in pages at one revision, during 100 writes per second.
+func (r run) list() figures {
+	r.writeSteadily()
+	start, done, firstSeconds := time.Now(), 0, 0.0
+	result := r.repeat(1, func(member *clientv3.Client, _, _ int) {
 		key, revision := r.prefix, int64(0)
-		for left := *count; left > 0; left -= 500 {
-			page := must(member.Get(r, key, clientv3.WithLimit(500), clientv3.WithRev(revision),
-				clientv3.WithRange(clientv3.GetPrefixRangeEnd(r.prefix))))
+		for left := *count; left > 0; left -= *limit {
+			page := must(member.Get(r, key, clientv3.WithLimit(int64(*limit)),
+				clientv3.WithRev(revision), clientv3.WithRange(clientv3.GetPrefixRangeEnd(r.prefix))))
 			if page.Count != int64(left) {
 				log.Fatalf("a page counts %d keys instead of %d", page.Count, left)
 			}
 			if revision == 0 {
-				revision = page.Header.Revision
+				revision, firstSeconds = page.Header.Revision, time.Since(start).Seconds()
+			}
+			if done++; done == *pages {
+				break
 			}
 			key = string(page.Kvs[len(page.Kvs)-1].Key) + "\x00"
 		}
 	})
+	result["first"] = 1000 * firstSeconds
+	result["later"] = 1000 * (result["seconds"] - firstSeconds) / float64(max(done-1, 1))
+	return result
 }
 
 // remove times one request that must delete all objects.
@@ -153,5 +197,6 @@ func (r run) keepAlive() figures {
 			lost--
 		}
 	}
-	return figures{"lost": float64(lost), "seconds": duration.Seconds()}
+	return figures{"lost": float64(lost), "operations": float64(*count),
+		"seconds": duration.Seconds()}
 }
