@@ -927,6 +927,136 @@ SELECT profile, 'EXECUTE ON FUNCTION store.history_start, store.revision_at, sto
 FROM unnest('{read,keys}'::text[]) AS profile;
 
 ------------------------------------------------------------------------------
+-- Descriptions of objects created by 0.1
+------------------------------------------------------------------------------
+
+COMMENT ON TABLE store.resources IS 'objects written through SQL, at this node''s applied index';
+COMMENT ON TABLE store.states IS 'the state before each change in store.events';
+COMMENT ON TABLE store.keys IS 'the etcd key space, at this node''s applied index';
+COMMENT ON TABLE store.leases IS 'etcd leases; keys are deleted when their lease ends';
+COMMENT ON TABLE store.key_events IS 'the retained history of store.keys, with previous values';
+COMMENT ON VIEW store.object_states IS 'the state before each change in store.object_events';
+COMMENT ON VIEW store.status IS 'Raft state, log positions and current problem of this node';
+COMMENT ON VIEW store.progress_copy IS
+	'Raft snapshots in transfer; senders also appear in pg_stat_progress_copy';
+COMMENT ON VIEW store.stat_raft IS 'consensus statistics of this node';
+COMMENT ON VIEW store.stat_peers IS 'replication statistics for each other member';
+COMMENT ON VIEW store.stat_apply IS 'statistics of the apply worker';
+COMMENT ON VIEW store.stat_requests IS 'requests made on this node, by kind and outcome';
+COMMENT ON VIEW store.stat_latency IS 'cumulative histogram of request latency';
+COMMENT ON VIEW store.stat_watch IS 'statistics of SQL watches and notifications';
+COMMENT ON VIEW store.stat_etcd IS 'statistics of the etcd endpoint since store-etcd started';
+COMMENT ON VIEW store.stat_refused IS 'rejected peer messages, by reason';
+COMMENT ON FUNCTION store.put IS
+	'create or replace an object; its resourceVersion and uid are preconditions';
+COMMENT ON FUNCTION
+	store.patch(text, text, jsonb, text, text, text, bigint, text, text, boolean, interval, text) IS
+	'patch an object; type is merge (RFC 7396), json (RFC 6902), strategic or apply';
+COMMENT ON FUNCTION store.apply IS 'server-side apply; creates the object if it does not exist';
+COMMENT ON FUNCTION store."delete" IS
+	'delete an object, or mark it as terminating if it has finalizers; propagation is background'
+	' (default), foreground or orphan';
+COMMENT ON FUNCTION store.admit IS
+	'set the admission function f(object jsonb, stored jsonb) of a kind, which returns the'
+	' object, or null to reject it; a null function removes it';
+COMMENT ON FUNCTION store.watch IS
+	'changes after a resource version (0: the current state) for a comma-separated list of'
+	' kinds, followed by a BOOKMARK to resume from';
+COMMENT ON FUNCTION store.lead IS
+	'acquire or renew a Lease object for leader election; pass the returned fence to store.txn()'
+	' to write only while leading';
+COMMENT ON FUNCTION store.verify IS 'compare the data of all members at one index';
+COMMENT ON FUNCTION store.register_schema IS 'define only how a kind''s lists and maps are merged';
+COMMENT ON FUNCTION store.register IS 'validate and default a kind by its CustomResourceDefinition';
+COMMENT ON FUNCTION store.import IS 'write one exported resource or key; idempotent';
+COMMENT ON FUNCTION store.diff IS 'the fields that a forced apply would change, and their owners';
+COMMENT ON FUNCTION store.compact IS
+	'discard older history on all members; returns the compaction revision';
+COMMENT ON FUNCTION store.resign IS 'release a Lease object; false if holder does not hold it';
+COMMENT ON FUNCTION store.keep_identity IS
+	'resume a detached node as the same member; it must be the only and most recent instance of'
+	' that member';
+COMMENT ON FUNCTION store.restore_as_new_cluster IS
+	'found a new cluster from the data of this detached, unjoined or only member';
+COMMENT ON FUNCTION store.recover_without_quorum IS
+	'found a new cluster from this survivor of a permanent quorum loss';
+COMMENT ON FUNCTION store.leave IS 'remove this node from its cluster';
+COMMENT ON FUNCTION store.transfer_leadership IS 'transfer leadership; returns the new leader';
+COMMENT ON FUNCTION store.stat_reset IS 'reset this node''s statistics';
+COMMENT ON FUNCTION store.grant_read IS
+	'allow reading objects; null matches anything except Secrets; a null origin matches any API'
+	' server';
+COMMENT ON FUNCTION store.grant_keys IS
+	'allow read or write on a key prefix, or on the range up to range_end (a zero byte:'
+	' unbounded)';
+COMMENT ON FUNCTION store.grant_monitor IS 'allow reading health and statistics';
+COMMENT ON FUNCTION store.grant_admin IS
+	'allow administering the cluster, and access to all objects except Secrets';
+COMMENT ON FUNCTION store.grant_peer IS 'allow all members, or one, to connect as this role';
+COMMENT ON COLUMN store.resources.version IS 'the version part of apiVersion';
+COMMENT ON COLUMN store.resources.namespace IS 'null for cluster-scoped objects';
+COMMENT ON COLUMN store.resources.object IS 'the object, with server-managed metadata';
+COMMENT ON COLUMN store.events.reason IS 'reason given by the write';
+COMMENT ON COLUMN store.events.at IS 'time of the request, by the receiving member''s clock';
+COMMENT ON COLUMN store.keys.key IS 'the key, as written by the client';
+COMMENT ON COLUMN store.keys.value IS 'the value, as written by the client';
+COMMENT ON COLUMN store.keys.origin IS
+	'etcd prefix of the API server; this and the following columns are null for other keys';
+COMMENT ON COLUMN store.objects.origin IS 'sql, or the etcd prefix of the API server';
+COMMENT ON COLUMN store.leases.ttl IS 'granted TTL in seconds';
+COMMENT ON COLUMN store.status.state IS
+	'leader, follower, candidate, learner, unjoined or detached';
+COMMENT ON COLUMN store.status.term IS 'current Raft term';
+COMMENT ON COLUMN store.stat_raft.term IS 'current Raft term';
+COMMENT ON COLUMN store.status.first_index IS 'first entry in the Raft log';
+COMMENT ON COLUMN store.stat_raft.first_index IS 'first entry in the Raft log';
+COMMENT ON COLUMN store.status.last_index IS 'last entry flushed on this node';
+COMMENT ON COLUMN store.stat_raft.last_index IS 'last entry flushed on this node';
+COMMENT ON COLUMN store.status.commit_index IS 'last entry known to be committed';
+COMMENT ON COLUMN store.stat_raft.commit_index IS 'last entry known to be committed';
+COMMENT ON COLUMN store.status.applied_index IS 'last entry applied to the tables';
+COMMENT ON COLUMN store.stat_apply.applied_index IS 'last entry applied to the tables';
+COMMENT ON COLUMN store.status.compacted_revision IS 'oldest readable revision';
+COMMENT ON COLUMN store.status.notified_index IS 'last change published to listeners';
+COMMENT ON COLUMN store.stat_watch.notified_index IS 'last change published to listeners';
+COMMENT ON COLUMN store.members.match_index IS 'last replicated entry; leader only';
+COMMENT ON COLUMN store.stat_peers.match_index IS 'last replicated entry; leader only';
+COMMENT ON COLUMN store.members.last_error IS 'last error of the connection to the member';
+COMMENT ON COLUMN store.stat_peers.last_error IS 'last error of the connection to the member';
+COMMENT ON COLUMN store.stat_raft.pending_writes IS 'writes not yet proposed or forwarded';
+COMMENT ON COLUMN store.stat_raft.pending_bytes IS 'size of unanswered writes';
+COMMENT ON COLUMN store.stat_raft.pending_reads IS 'reads waiting for a ReadIndex response';
+COMMENT ON COLUMN store.stat_raft.dropped_messages IS 'peer messages dropped by a full inbox';
+COMMENT ON COLUMN store.stat_raft.elections IS 'elections started by this node';
+COMMENT ON COLUMN store.stat_peers.next_index IS 'next entry to send; leader only';
+COMMENT ON COLUMN store.stat_peers.copying IS 'receiving a Raft snapshot; leader only';
+COMMENT ON COLUMN store.stat_apply.changes IS 'applied entries that changed data';
+COMMENT ON COLUMN store.stat_apply.starts IS
+	'worker starts; an abandoned speculative batch adds one';
+COMMENT ON COLUMN store.stat_apply.problem IS 'why the worker is stalled, or null';
+COMMENT ON COLUMN store.stat_requests.requests IS 'number of requests';
+COMMENT ON COLUMN store.stat_requests.total_time IS 'total latency, in ms';
+COMMENT ON COLUMN store.stat_latency.requests IS 'number of requests with a latency up to le';
+COMMENT ON COLUMN store.stat_watch.gaps IS 'times that unpublished history was compacted';
+COMMENT ON COLUMN store.stat_etcd.programs IS 'connected store-etcd processes';
+COMMENT ON COLUMN store.stat_etcd.connections IS 'open client connections';
+COMMENT ON COLUMN store.stat_etcd.watch_streams IS 'open watch streams';
+COMMENT ON COLUMN store.stat_etcd.watchers IS 'active watchers';
+COMMENT ON COLUMN store.stat_etcd.slow_watchers IS 'unsynced watchers';
+COMMENT ON COLUMN store.stat_etcd.failures IS 'requests that failed with a server error';
+COMMENT ON COLUMN store.stat_etcd.leases IS 'leases in the cluster';
+COMMENT ON COLUMN store.stat_disk.free_bytes IS 'free space, sampled every second';
+COMMENT ON COLUMN store.stat_refused.reason IS
+	'too large, damaged (bad checksum), malformed, foreign (wrong cluster or recipient), forged'
+	' (wrong sender), removed, shut out (fenced) or replayed';
+COMMENT ON COLUMN store.progress_copy."index" IS 'log index of the Raft snapshot';
+COMMENT ON COLUMN store.stat_raft.stats_reset IS 'time of the last reset';
+COMMENT ON COLUMN store.stat_apply.stats_reset IS 'time of the last reset';
+COMMENT ON COLUMN store.stat_requests.stats_reset IS 'time of the last reset';
+COMMENT ON COLUMN store.stat_watch.stats_reset IS 'time of the last reset';
+COMMENT ON COLUMN store.stat_refused.stats_reset IS 'time of the last reset';
+
+------------------------------------------------------------------------------
 -- Before release 0.1, the eleventh argument of store.patch() was the subresource; now it is
 -- the TTL.  An untyped literal in that position resolves to this overload, which accepts both.
 ------------------------------------------------------------------------------
