@@ -112,12 +112,12 @@ chapter "The leader dies"
 leader=$(cluster_leader)
 alive=$((leader % 3 + 1))
 term=$(node_sql "$alive" "SELECT term FROM store.status")
-say "node$leader leads in term $term.  SIGKILL to its postmaster; node$alive goes on writing."
+say "node$leader leads in term $term.  SIGKILL to its postmaster; node$alive keeps writing."
 started=$(date +%s%N)
 node_kill "$leader"
 until try_put "$alive" after-the-kill 1; do
 	if [ $(($(date +%s%N) - started)) -gt 60000000000 ]; then
-		die "writes do not go on: $(tail -n 3 "$WORKSHOP/errors")"
+		die "writes did not resume: $(tail -n 3 "$WORKSHOP/errors")"
 	fi
 done
 say "The first write after it was acknowledged $((($(date +%s%N) - started) / 1000000)) ms later."
@@ -129,11 +129,11 @@ show "$alive" "SELECT name, state, term, leader, commit_index FROM store.status;
 chapter "It comes back and catches up by itself"
 node_start "$leader"
 wait_until 60 node_sql "$leader" "SELECT store.barrier()" >/dev/null 2>>"$WORKSHOP/errors" ||
-	die "node$leader does not catch up"
+	die "node$leader did not catch up"
 show "$leader" "SELECT object #>> '{data,value}' AS value FROM store.resources
 WHERE name = 'after-the-kill';"
 say ""
-say "The same objects on all three nodes, by one md5 over all of them:"
+say "The checksum of all objects is equal on the three nodes:"
 for n in 1 2 3; do
 	fingerprint "$n" >"$WORKSHOP/print$n"
 	say "  node$n  $(cat "$WORKSHOP/print$n")"

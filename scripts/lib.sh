@@ -127,7 +127,7 @@ ensure_packages()
 
 	[ -n "$(missing_packages "$@")" ] || return 0
 	command -v apt-get >/dev/null ||
-		die "missing, and this is no Debian or Ubuntu: $(missing_packages | tr '\n' ' ')"
+		die "apt-get not found; install these manually: $(missing_packages | tr '\n' ' ')"
 	apt=(env DEBIAN_FRONTEND=noninteractive apt-get -q -y -o Acquire::Retries=3
 		-o DPkg::Lock::Timeout=120)
 

@@ -65,7 +65,7 @@ check_caller(const pg_uuid_t *cluster_id)
 	if (!IsolationUsesXactSnapshot())
 		ereport(ERROR,
 				(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
-				 errmsg("a copy of the store must be made in one transaction of isolation level REPEATABLE READ")));
+				 errmsg("a Raft snapshot must be read in a single REPEATABLE READ transaction")));
 	if (!node->running || memcmp(&node->cluster_id, cluster_id, sizeof(pg_uuid_t)) != 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
@@ -77,7 +77,7 @@ report_moved_on(const char *what)
 {
 	ereport(ERROR,
 			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-			 errmsg("cannot copy the store: %s", what),
+			 errmsg("cannot send a Raft snapshot: %s", what),
 			 errhint("Try again.")));
 }
 
@@ -150,7 +150,7 @@ store_raft_copy(PG_FUNCTION_ARGS)
 	if (position.index < at_least)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("this node has no state to copy that is recent enough"),
+				 errmsg("this node is too far behind to send a Raft snapshot"),
 				 errdetail("It has applied up to index " UINT64_FORMAT ", and " UINT64_FORMAT " is needed.",
 						   position.index, at_least)));
 
@@ -177,7 +177,7 @@ store_raft_copy(PG_FUNCTION_ARGS)
 	if (!copy_set_sent(&sent))
 		ereport(ERROR,
 				(errcode(ERRCODE_TOO_MANY_CONNECTIONS),
-				 errmsg("this node is sending %d copies of the store already",
+				 errmsg("this node is already sending %d Raft snapshots",
 						COPY_MAX_SENDERS),
 				 errhint("Try again later, or from another member.")));
 	return row_return(fcinfo, &row);

@@ -102,7 +102,8 @@ check_sees_all(const char *table, Snapshot snapshot)
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 				 errmsg("permission denied for an export"),
-				 errdetail("Role \"%s\" may not read all of store.%s, and nothing may be missing in an export.",
+				 errdetail("Role \"%s\" may not read all of store.%s, so the export would be "
+						   "incomplete.",
 						   GetUserNameFromId(GetUserId(), false), table),
 				 errhint("Use store.grant_read(), with kind => 'Secret' for Secrets, and store.grant_keys().")));
 }

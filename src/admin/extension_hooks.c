@@ -95,7 +95,7 @@ check_create_extension(void)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("cannot create extension \"store\" in database \"%s\"",
 						get_database_name(MyDatabaseId)),
-				 errdetail("The store of this server lives in database \"%s\".", store_database),
+				 errdetail("This server's store is in database \"%s\".", store_database),
 				 errhint("Connect to that database, or set store.database in postgresql.conf and restart the server.")));
 	if (GetDatabaseEncoding() != PG_UTF8)
 		ereport(ERROR,

@@ -95,7 +95,7 @@ store_guard(PG_FUNCTION_ARGS)
 		ereport(ERROR,
 				(errcode(ERRCODE_WRONG_OBJECT_TYPE),
 				 errmsg("cannot change table \"store.%s\" directly", table),
-				 errdetail("It is this member's part in the consensus, and what it promised to the others."),
+				 errdetail("The table holds this member's Raft state."),
 				 errhint("It belongs to the store's workers.")));
 	ereport(ERROR,
 			(errcode(ERRCODE_WRONG_OBJECT_TYPE),
@@ -103,9 +103,9 @@ store_guard(PG_FUNCTION_ARGS)
 			 errdetail("Its rows are the same on every member, so only the replicated state machine writes them."),
 			 strcmp(table, "keys") == 0 || strcmp(table, "leases") == 0 ||
 			 strncmp(table, "key_events", strlen("key_events")) == 0 ?
-			 errhint("Keys are written by clients of the etcd endpoint; see store.etcd_listen.") :
+			 errhint("Keys are written by etcd clients; see store.etcd_listen.") :
 			 strcmp(table, "resources") != 0 ?
-			 errhint("Events are written by store.put() and its kin; their history is kept by itself.") :
+			 errhint("Events are recorded by the write functions and removed by compaction.") :
 			 errhint("Use store.create(), store.put(), store.update(), store.patch() or store.delete().")));
 }
 
@@ -136,8 +136,10 @@ check_row_locks(PlannedStmt *statement)
 		ereport(ERROR,
 				(errcode(ERRCODE_WRONG_OBJECT_TYPE),
 				 errmsg("cannot lock rows of \"store.%s\"", table),
-				 errdetail("The lock would hold on this member only, and its session be ended as soon as the row changes."),
-				 errhint("Read without a lock, and write with the resourceVersion that was read: the write is refused if there is another one by then. store.txn() compares several.")));
+				 errdetail("The lock would apply only to this member, and the session would be "
+						   "terminated when the row changes."),
+				 errhint("Use optimistic locking: write with the resourceVersion that you read, or "
+						 "use store.txn() to check several objects.")));
 	}
 }
 
@@ -167,7 +169,8 @@ typedef struct Part
 
 static const Part columns = {
 	"the columns of \"store.%s\"",
-	"Use a view or an index on an expression for what is in the objects, and a table of your own, kept up to date by store.watch(), for what is not."
+	"Use a view or an expression index for object fields. Keep other data in a separate table, "
+	"updated with store.watch()."
 };
 static const Part constraints = {
 	"the constraints of \"store.%s\"",
@@ -175,11 +178,12 @@ static const Part constraints = {
 };
 static const Part foreign_keys = {
 	"the foreign keys to \"store.%s\"",
-	"Keep the uid in a column without a constraint, and learn from store.watch() what was deleted."
+	"Store the uid in a column without a constraint, and use store.watch() to detect deletions."
 };
 static const Part triggers = {
 	"the triggers of \"store.%s\"",
-	"Follow changes by store.watch() or LISTEN. Tools that work by triggers can pass the store by: pg_repack does with --exclude-extension=store."
+	"Use store.watch() or LISTEN to follow changes. Exclude the store from trigger-based tools, as "
+	"in pg_repack --exclude-extension=store."
 };
 static const Part rules = {
 	"the rules of \"store.%s\"",
@@ -191,7 +195,7 @@ static const Part inheritance = {
 };
 static const Part indexes = {
 	"the indexes that came with \"store.%s\"",
-	"REINDEX builds them anew; indexes of your own can be added and dropped."
+	"Use REINDEX to rebuild them. You can create and drop additional indexes."
 };
 static const Part storage = {
 	"how \"store.%s\" is stored",
@@ -207,7 +211,7 @@ static const Part schema_name = {
 };
 static const Part whole = {
 	"\"store.%s\"",
-	"It belongs to the extension \"store\", and goes with it."
+	"It belongs to extension \"store\" and is dropped with it."
 };
 
 static object_access_hook_type prev_object_access_hook = NULL;
@@ -238,7 +242,8 @@ refuse_change(const Part *part, const char *table)
 		ereport(ERROR,
 				(errcode(ERRCODE_WRONG_OBJECT_TYPE),
 				 errmsg("cannot change %s", psprintf(part->name, table)),
-				 errdetail("The store's workers write the table below triggers, rules and constraints, in a shape that is the same on every member."),
+				 errdetail("The store's workers bypass triggers, rules and constraints, and "
+						   "require the same table definition on every member."),
 				 errhint("%s", part->hint)));
 }
 
@@ -422,7 +427,7 @@ check_overload(Oid class, Oid object)
 			(errcode(ERRCODE_WRONG_OBJECT_TYPE),
 			 errmsg("cannot add %s to schema \"%s\"",
 					is_operator ? "an operator" : "a function", get_namespace_name(schema)),
-			 errdetail("It could be called in the place of one of the store's own."),
+			 errdetail("It could shadow one of the extension's objects."),
 			 errhint("Use another schema.")));
 }
 

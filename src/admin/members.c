@@ -549,7 +549,7 @@ store_leave(PG_FUNCTION_ARGS)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("cannot leave: this node is the only member of its cluster"),
-				 errhint("To give up its store, drop the extension.")));
+				 errhint("To remove its store, drop the extension.")));
 	insist(VERB_REMOVE, node->name);
 	await_own_removal();
 	PG_RETURN_VOID();

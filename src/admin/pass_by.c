@@ -49,8 +49,9 @@ on_executor_start(QueryDesc *query, int flags)
 	if (is_passed_by && !health_is_critical())
 		ereport(FATAL,
 				(errcode(ERRCODE_ADMIN_SHUTDOWN),
-				 errmsg("the store serves again on this node"),
-				 errdetail("The session was read-only because it did not when the session began."),
+				 errmsg("the store is available again on this node"),
+				 errdetail("The session was read-only because it started while the store was "
+						   "unavailable."),
 				 errhint("Connect again.")));
 	if (prev_executor_start_hook)
 		prev_executor_start_hook(query, flags);
@@ -62,8 +63,9 @@ void
 pass_by_init(void)
 {
 	DefineCustomBoolVariable("store.read_only_if_down",
-							 "Makes sessions read-only that begin while this node does not serve.",
-							 "So drivers with a list of hosts look for another one. It counts in ALTER ROLE ... SET, and not for superusers.",
+							 "Makes new sessions read-only while this node is unavailable.",
+							 "Drivers with several hosts then try the next one. Set it with ALTER "
+							 "ROLE ... SET. Superusers are exempt.",
 							 &read_only_if_down,
 							 false,
 							 PGC_USERSET, GUC_DISALLOW_IN_FILE,

@@ -54,7 +54,7 @@ check_database(void)
 	if (!settings_in_store_database())
 		ereport(FATAL,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("the store of this server lives in another database")));
+				 errmsg("this server's store is in another database")));
 }
 
 /* Raise a refusal without logging the statement, which has the message in it. */
@@ -137,7 +137,7 @@ store_raft_stream(PG_FUNCTION_ARGS)
 	if (status_worker_pid(WORKER_RAFT) == 0 || status_is_detached())
 		ereport(FATAL,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("this node takes part in no cluster now")));
+				 errmsg("this node is not an active member of any cluster")));
 	if (call->atomic)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),

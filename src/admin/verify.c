@@ -254,7 +254,7 @@ digest_tables(uint64 index, uint64 floor, TableDigests *digests)
 	if (position.index == index)
 		link = (AppliedDigest) {index, position.chain, position.digest};
 	else if (position.index < index || !applied_digests_at(index, &link))
-		report_too_late("It has applied too much since, or not enough.");
+		report_too_late("Its applied index is too far from the index being verified.");
 	if (!history_hold(floor))
 		report_too_late("Its history was compacted meanwhile.");
 
@@ -553,16 +553,17 @@ judge(Verification *verification)
 		if (!verdict->answered)
 			continue;
 		if (!verdict->digests.adds_up)
-			add_problem(verdict, "its resources are not what it has applied");
+			add_problem(verdict, "its resources do not match its applied log entries");
 		if (verdict->digests.n_misfits > 0)
-			add_problem(verdict, psprintf(UINT64_FORMAT " of its resources have columns that are not those of their object",
+			add_problem(verdict, psprintf(UINT64_FORMAT " of its resources have columns that do "
+														"not match their object",
 										  verdict->digests.n_misfits));
 	}
 	compare(verification, offsetof(TableDigests, chain),
-			"what it has applied, and what came of it, is not what a majority has",
-			"the members have not applied the same, and there is no majority");
+			"its applied log entries or their results differ from the majority's",
+			"the members' applied states differ, and there is no majority");
 	compare(verification, offsetof(TableDigests, events),
-			"its history is not what a majority has",
+			"its history differs from the majority's",
 			"the members have different histories, and there is no majority");
 }
 

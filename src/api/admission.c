@@ -75,7 +75,7 @@ admission_function(const char *name, int *n_arguments)
 			(errcode(ERRCODE_UNDEFINED_FUNCTION),
 			 errmsg("there is no function %s(object jsonb, stored jsonb) that returns jsonb and is not strict",
 					name),
-			 errhint("Every member needs it, in the database of the store.")));
+			 errhint("Create the function in the store's database on every member.")));
 }
 
 static Oid

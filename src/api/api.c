@@ -114,7 +114,7 @@ check_place(const char *function)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("cannot call %s in database \"%s\"", function,
 						database ? database : ""),
-				 errdetail("The store of this server lives in database \"%s\".",
+				 errdetail("This server's store is in database \"%s\".",
 						   store_database),
 				 errhint("Connect to that database; to make this one the store, set store.database and restart the server.")));
 	}
@@ -176,7 +176,8 @@ api_check_can_wait(const char *function, const char *hint)
 				(errcode(ERRCODE_INVALID_TRANSACTION_STATE),
 				 errmsg("%s cannot wait in a transaction of isolation level \"%s\"", function,
 						GetConfigOption("transaction_isolation", false, false)),
-				 errdetail("Its snapshot would keep VACUUM from its work for as long as the call waits."),
+				 errdetail("Its snapshot would prevent VACUUM from removing dead rows while the "
+						   "call waits."),
 				 errhint("%s", hint)));
 }
 

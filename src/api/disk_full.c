@@ -84,11 +84,13 @@ refuse_here(void)
 	ereport(ERROR,
 			(errcode(ERRCODE_DISK_FULL),
 			 errmsg("this node is short of disk space"),
-			 errdetail("In the file system of its %s " UINT64_FORMAT " MB are free; store.min_free_space is %d MB. Nothing was written.",
+			 errdetail("The file system of its %s has " UINT64_FORMAT " MB free; "
+					   "store.min_free_space is %d MB. Nothing was written.",
 					   stats_disk_place_name(place),
 					   stats_gauge((StatGauge) (STAT_DISK_FREE + place)) / MEGABYTE,
 					   store_min_free_space),
-			 errhint("Write on a member that has space, make room, or delete: store.delete() and store.compact() are still taken, and so is what ends a deletion.")));
+			 errhint("Free disk space, or write on another member. store.delete(), store.compact() "
+					 "and writes that complete a deletion are still accepted.")));
 }
 
 static void
@@ -102,9 +104,11 @@ refuse_everywhere(void)
 	ereport(ERROR,
 			(errcode(ERRCODE_DISK_FULL),
 			 errmsg("too few members have disk space"),
-			 errdetail("The leader, \"%s\", has no majority without a member that is short of it. Nothing was written.",
+			 errdetail("The leader, \"%s\", has no quorum of members with enough free space. "
+					   "Nothing was written.",
 					   leader),
-			 errhint("Make room (store.stat_disk on each member says where), or delete: store.delete() and store.compact() are still taken, and so is what ends a deletion.")));
+			 errhint("Free disk space; see store.stat_disk on each member. store.delete(), "
+					 "store.compact() and writes that complete a deletion are still accepted.")));
 }
 
 void

@@ -205,7 +205,8 @@ find_api_version(const ResourceKey *key, KindUse use, const char *origin)
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 				 errmsg("argument \"api_version\" must be given for kind %s", key->kind),
-				 errdetail("The current role may not read store.resources, which would tell its group.")));
+				 errdetail("The current role may not read store.resources to look up the API "
+						   "group.")));
 	if (use == KIND_WRITTEN)
 		(void) api_barrier();
 	else if (use != KIND_WATCHED)
@@ -217,9 +218,9 @@ find_api_version(const ResourceKey *key, KindUse use, const char *origin)
 	if (list_length(types) > 1)
 		ereport(ERROR,
 				(errcode(ERRCODE_CARDINALITY_VIOLATION),
-				 errmsg("there are several kinds %s", key->kind),
-				 errdetail("They are of %s.", list_types(types, NULL)),
-				 errhint("Say which one is meant with the argument \"api_version\".")));
+				 errmsg("kind %s is ambiguous", key->kind),
+				 errdetail("It exists in %s.", list_types(types, NULL)),
+				 errhint("Specify the argument \"api_version\".")));
 	return types == NIL ? NULL : key_api_version(linitial(types));
 }
 
@@ -325,6 +326,7 @@ kind_tell_others(const ResourceKey *key, const char *origin)
 		ereport(NOTICE,
 				(errmsg("there is no %s of %s", key->name ? key_display(key) : key->kind,
 						key_api_version(key)),
-				 errhint("There is one of %s. Say so with the argument \"api_version\" if that is meant.",
+				 errhint("The kind exists in %s. To use that, specify the argument "
+						 "\"api_version\".",
 						 others)));
 }

@@ -80,7 +80,7 @@ take_lease(Candidate *candidate, int64 too_old)
 	if (SPI_execute_with_args(TAKE_LEASE_QUERY,
 							  lengthof(types), types, candidate->arguments, NULL, false,
 							  1) != SPI_OK_SELECT || SPI_processed != 1)
-		elog(ERROR, "could not look at the Lease");
+		elog(ERROR, "could not read the Lease");
 	row = SPI_tuptable->vals[0];
 	desc = SPI_tuptable->tupdesc;
 	heap_deform_tuple(row, desc, values, isnull);
@@ -133,7 +133,7 @@ duration_argument(FunctionCallInfo fcinfo, int argno)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("argument \"ttl\" is out of range"),
-				 errdetail("A Lease counts in seconds, and must have one at least.")));
+				 errdetail("The duration of a Lease must be at least 1 second.")));
 	return (int32) ((duration_ms + 999) / 1000);
 }
 

@@ -185,10 +185,10 @@ continue_token_decode(const char *text, const PageQuery *query,
 	/* three strings have three NULs at least */
 	if (length % 2 != 0 || length / 2 < HEADER_SIZE + 3 + DIGEST_SIZE ||
 		strspn(text, "0123456789abcdef") != length)
-		return "It is no token of store.list_page(), or was cut short.";
+		return "The token is truncated or was not returned by store.list_page().";
 	length = hex_decode(text, length, bytes) - DIGEST_SIZE;
 	if (memcmp(digest_token(bytes, length, cluster_id), bytes + length, DIGEST_SIZE) != 0)
-		return "It was not made by this cluster, or was changed.";
+		return "The token was modified or was issued by another cluster.";
 
 	memcpy(&header, bytes, HEADER_SIZE);
 	if (header.query != digest_query(query))
@@ -280,7 +280,7 @@ version_arguments(FunctionCallInfo fcinfo, PageRequest *request)
 	if (match == MATCH_EXACT && version == 0)
 		refuse_combination("\"resource_version_match\" is Exact, but version 0 means any version.");
 	if (request->after && has_version)
-		refuse_combination("\"continue\" says which version is read, so \"resource_version\" must be null.");
+		refuse_combination("\"resource_version\" must be null when \"continue\" is specified.");
 
 	if (match == MATCH_EXACT ||
 		(match == MATCH_UNSET && version > 0 && request->limit > 0))
@@ -343,7 +343,8 @@ parse_arguments(FunctionCallInfo fcinfo, PageRequest *request)
 		request->limit = api_check_number(PG_GETARG_INT32(5), "limit");
 	continue_argument(fcinfo, request);
 	if (request->after && !PG_ARGISNULL(8))
-		refuse_combination("\"continue\" says which version is read, so \"resource_version_match\" must be null.");
+		refuse_combination("\"resource_version_match\" must be null when \"continue\" is "
+						   "specified.");
 	if (!request->after || !PG_ARGISNULL(7))
 		version_arguments(fcinfo, request);
 }
@@ -583,11 +584,11 @@ check_floor(const PageRequest *request, uint64 floor)
 	fresh.remaining = -1;
 	ereport(ERROR,
 			(errcode(ERRCODE_STORE_GONE),
-			 errmsg("the list at resource version " INT64_FORMAT " cannot go on: it is too old",
+			 errmsg("cannot continue the list: resource version " INT64_FORMAT " is too old",
 					request->pinned),
 			 errdetail("The history begins at " UINT64_FORMAT ". A token to go on at the newest state: %s",
 					   floor, continue_token_encode(&fresh, &request->query, &request->cluster_id)),
-			 errhint("Go on with the token in DETAIL, or list again from the start.")));
+			 errhint("Continue with the token in DETAIL, or restart the list.")));
 }
 
 Datum

@@ -172,9 +172,9 @@ refuse_several(const ResourceKey *key)
 						 SPI_getvalue(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, 2));
 	ereport(ERROR,
 			(errcode(ERRCODE_CARDINALITY_VIOLATION),
-			 errmsg("there are several objects %s", key_display(key)),
-			 errdetail("Their origins are %s.", origins.data),
-			 errhint("Say which one is meant with the argument \"origin\".")));
+			 errmsg("reference to %s is ambiguous", key_display(key)),
+			 errdetail("It exists in origins %s.", origins.data),
+			 errhint("Specify the argument \"origin\".")));
 }
 
 Datum
@@ -205,6 +205,6 @@ objects_check_write(const ResourceKey *key)
 	ereport(ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 			 errmsg("%s belongs to the API server at \"%s\"", key_display(key), origin),
-			 errdetail("A write by SQL would pass by its admission, defaults and quota."),
+			 errdetail("An SQL write would bypass its admission control, defaults and quotas."),
 			 errhint("Write it with kubectl, or another client of that API server.")));
 }

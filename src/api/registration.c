@@ -260,7 +260,7 @@ store_register(PG_FUNCTION_ARGS)
 		ereport(NOTICE,
 				(errmsg("parts of the schema of %s are not evaluated", kind),
 				 errdetail_internal("%s", problems_text(&ignored)),
-				 errhint("store.admit() can let a function see to them.")));
+				 errhint("Use store.admit() to check them in a function.")));
 
 	/* Only now objects are judged by it. */
 	return api_perform(fcinfo, &command);

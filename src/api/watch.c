@@ -219,7 +219,8 @@ parse_arguments(FunctionCallInfo fcinfo, WatchRequest *request)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("argument \"since\" must be a resource version"),
-				 errhint("Begin with 0, and go on with the resource version of the last BOOKMARK.")));
+				 errhint("Start with 0, and resume from the resource version of the last "
+						 "BOOKMARK.")));
 	request->since = (uint64) PG_GETARG_INT64(0);
 	request->origin = api_optional_text(fcinfo, 8);
 	key_arguments(fcinfo, request);
@@ -540,8 +541,8 @@ check_epoch(uint64 epoch)
 	if (pg_atomic_read_u64(&progress->epoch) != epoch)
 		ereport(ERROR,
 				(errcode(ERRCODE_STORE_GONE),
-				 errmsg("the tables of the store were created anew or replaced during the watch"),
-				 errhint("Begin again with the current state: store.watch(0).")));
+				 errmsg("the store's tables were recreated or replaced during the watch"),
+				 errhint("Restart from the current state with store.watch(0).")));
 }
 
 /* Wait until this node is where the client was, on another node perhaps. */

@@ -119,7 +119,7 @@ api_manager_arguments(FunctionCallInfo fcinfo, int manager, int subresource, Com
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("argument \"subresource\" needs a field_manager"),
-				 errdetail("Only \"status\" says what is written, and not just by whom.")));
+				 errdetail("Subresources other than \"status\" affect only field ownership.")));
 }
 
 static void
@@ -145,8 +145,9 @@ api_ttl(const Interval *interval, Command *command)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("argument \"ttl\" is out of range"),
-				 errdetail("A time to live must be longer than nothing and end at a time that a timestamp can hold."),
-				 errhint("Leave it out to keep the resource for good.")));
+				 errdetail("The TTL must be positive, and the expiry time must be within the "
+						   "timestamp range."),
+				 errhint("Omit the TTL to keep the resource indefinitely.")));
 }
 
 void
@@ -292,7 +293,8 @@ submit_without_reading(Command *command, bool whole, Answer *answer)
 		if (answer->kind != ANSWER_REFUSED)
 			PG_RE_THROW();
 		error = take_error(caller);
-		error->detail = "The reason lies in what is stored there, which the current role may not read.";
+		error->detail = "Details are omitted because the current role may not read the stored "
+						"object.";
 		error->hint = NULL;
 		ReThrowError(error);
 	}
@@ -422,7 +424,7 @@ apply_arguments(Command *command)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("an apply needs a field_manager"),
-				 errdetail("The manager owns what it applies.")));
+				 errdetail("The field manager is recorded as the owner of the applied fields.")));
 	object_check(command->body, &key);
 	if (!key_equals(&key, &command->key))
 		ereport(ERROR,

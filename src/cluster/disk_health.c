@@ -164,7 +164,8 @@ check_own_disks(void)
 		ereport(LOG,
 				(low ? errmsg("this node is short of disk space and accepts only deletes") :
 				 errmsg("this node has disk space again and accepts writes"),
-				 errdetail("In the file system of %s " UINT64_FORMAT " MB are free; store.min_free_space is %d MB.",
+				 errdetail("The file system of %s has " UINT64_FORMAT " MB free; "
+						   "store.min_free_space is %d MB.",
 						   stats_disk_place_name(fullest.place), fullest.n_free / (1024 * 1024),
 						   store_min_free_space)));
 }

@@ -239,7 +239,7 @@ begin_remove(const QueuedRecord *record, const struct raft *node,
 		return request_refuse(&record->request, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 							  psprintf("cannot remove \"%s\": it is the only voter of the cluster", name),
 							  NULL,
-							  "To give up the store of that node, drop the extension there.");
+							  "To remove that node's store, drop the extension there.");
 	initStringInfo(&missing);
 	if (member->role == RAFT_VOTER &&
 		!rest_has_quorum(node, member->id, update->leader, request->since_ms, &missing))

@@ -191,7 +191,7 @@ call_begin(Call *call)
 		else if (call->is_from_page)
 		{
 			/* any site could have a browser behind the firewall call */
-			call_end(call, ETCD_PERMISSION_DENIED, "no calls from web pages");
+			call_end(call, ETCD_PERMISSION_DENIED, "cross-origin requests are not allowed");
 		}
 	}
 	if (call->method == NULL)
@@ -338,7 +338,7 @@ call_continue(Call *call)
 		if (call->has_message && call->input.length == 0)
 			service_end_of_input(call);
 		else
-			call_end(call, ETCD_INTERNAL, "the request ends within a message");
+			call_end(call, ETCD_INTERNAL, "truncated message in request");
 	}
 }
 

@@ -146,7 +146,7 @@ read_string(JsonReader *reader, Buffer *to)
 		if (!read_escape(reader, to))
 			return false;
 	}
-	return fail(reader, "a string without an end");
+	return fail(reader, "unterminated string");
 }
 
 /* Turn base64 of either alphabet, with or without padding, into bytes in place. */

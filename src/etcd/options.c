@@ -23,19 +23,18 @@ static const char usage[] =
 	"                            (default: 127.0.0.1:2379); the prefix http:// or https://\n"
 	"                            selects plaintext or TLS for that address\n"
 	"  --conninfo=STRING         how to connect to the member, as for psql\n"
-	"  --login-host=HOST         where passwords of clients are checked (default: there)\n"
-	"  --sessions=N              sessions there for requests (default: 8)\n"
-	"  --memory=MB               what is kept for all clients together (default: 1024)\n"
-	"  --cert=FILE --key=FILE    speak TLS, with this certificate\n"
-	"  --client-ca=FILE          let clients in as the role that their certificate names if\n"
-	"                            one of these signed it, and none of the lists in the file\n"
-	"                            revokes it\n"
+	"  --login-host=HOST         host that checks passwords (default: the member)\n"
+	"  --sessions=N              database sessions for requests (default: 8)\n"
+	"  --memory=MB               memory limit for all clients together (default: 1024)\n"
+	"  --cert=FILE --key=FILE    server certificate and key for TLS\n"
+	"  --client-ca=FILE          CAs and revocation lists for client certificates, whose\n"
+	"                            common name selects the role\n"
 	"  --client-cert-auth        require a client certificate\n"
 	"  --tls-min-version=V       TLS1.2 (default) or TLS1.3\n"
 	"  --insecure                allow addresses other than loopback without TLS\n"
-	"  --progress-interval=S     seconds between notices of progress (default: 5)\n"
+	"  --progress-interval=S     seconds between progress notifications (default: 5)\n"
 	"  --version                 show the version\n"
-	"  --help                    show this\n";
+	"  --help                    show this help\n";
 
 static const struct option known[] = {
 	{"listen", required_argument, NULL, 'l'},
@@ -155,7 +154,8 @@ options_read(int argc, char **argv, Options *options)
 		(options->client_ca != NULL && options->cert == NULL))
 	{
 		fprintf(stderr, optind < argc ? "store-etcd: too many arguments\n" :
-				"store-etcd: --cert, --key and --client-ca belong together\n");
+				"store-etcd: --cert and --key must be used together, and --client-ca requires "
+				"both\n");
 		exit(2);
 	}
 	if (options->n_addresses == 0)

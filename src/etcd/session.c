@@ -349,7 +349,7 @@ static void
 session_lose(Session *session, const char *why)
 {
 	if (!has_logged_loss)
-		log_line("lost a session at the member: %s", why);
+		log_line("lost a connection to the member: %s", why);
 	has_logged_loss = true;
 	loop_forget(&session->source);
 	PQfinish(session->connection);

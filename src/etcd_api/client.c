@@ -36,7 +36,7 @@
 static const EtcdError *
 refuse_role(const char *role, const char *reason)
 {
-	char	   *problem = psprintf("clients of etcd are refused as role \"%.*s\": %s",
+	char	   *problem = psprintf("etcd clients cannot use role \"%.*s\": %s",
 								   NAMEDATALEN, role, reason);
 
 	if (has_bypassrls_privilege(GetUserId()) && endpoint_note_refusal(problem))

@@ -67,7 +67,7 @@ etcd_lease_grant(EtcdCall *call, StringInfo buf)
 	if (numbers[1] == 0)
 	{
 		if (!pg_strong_random(&numbers[1], sizeof(numbers[1])))
-			elog(ERROR, "could not make a random id");
+			elog(ERROR, "could not generate a random ID");
 		numbers[1] = (numbers[1] & PG_INT64_MAX) | 1;
 	}
 	response_number(buf, 1, numbers[0]);

@@ -41,7 +41,7 @@ static const struct
 }			texts[N_END_REASONS] = {
 	[END_BLOCKS_WORKER] = {
 		"The session held a lock on the store's tables that a worker of the store had been waiting for longer than store.max_apply_delay.",
-		"Read in short transactions, and leave it to the store to write its tables."
+		"Keep read transactions short, and do not lock the store's tables."
 	},
 	[END_BLOCKS_CLEANING] = {
 		"The session kept the store from emptying tables of its history or log, which had grown far beyond their limit.",
@@ -52,8 +52,9 @@ static const struct
 		"Use store.watch(), which returns what the role may read."
 	},
 	[END_FILLS_QUEUE] = {
-		"The session listened and did not read, which held up the notifications of the whole server for longer than store.max_apply_delay.",
-		"Listen in a session that is in no transaction while it waits."
+		"The session did not consume its notifications and blocked the server's queue for longer "
+		"than store.max_apply_delay.",
+		"Do not leave a transaction open in a listening session."
 	}
 };
 

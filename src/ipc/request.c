@@ -302,7 +302,7 @@ raise_unknown(QueuedKind kind, const char *why)
 			 errdetail("It was submitted, and may still happen. %s", last_leader(&known)),
 			 kind == QUEUED_WRITE ?
 			 errhint("Read the object to see whether it did.") :
-			 errhint("Call the function again; what has been done is not done twice.")));
+			 errhint("Call the function again; completed steps are not repeated.")));
 }
 
 /* Copy the answer if it is there.  It stays in the slot. */
@@ -751,8 +751,9 @@ answer_without_data(const RequestId *id, const Answer *answer, const char *probl
 		request_answer(id, &rest);
 	else
 		request_refuse(id, ERRCODE_STORE_UNKNOWN,
-					   "the write is done, but its answer does not fit into shared memory",
-					   psprintf("It was done at index " UINT64_FORMAT ". The answer has %u bytes: %s.",
+					   "the write was committed, but its response does not fit into shared memory",
+					   psprintf("It was committed at index " UINT64_FORMAT ". The response has %u "
+								"bytes: %s.",
 								answer->index, answer->length, problem),
 					   "Read the object. Give dynamic shared memory (/dev/shm) more space.");
 }

@@ -59,7 +59,7 @@ token_secret_make(uint8 *secret)
 
 	if (!pg_strong_random(made, sizeof(made)))
 		ereport(ERROR,
-				(errcode(ERRCODE_INTERNAL_ERROR), errmsg("could not make a random secret")));
+				(errcode(ERRCODE_INTERNAL_ERROR), errmsg("could not generate a random secret")));
 	LWLockAcquire(lock, LW_EXCLUSIVE);
 	if (!shared->is_known)
 		memcpy(shared->bytes, made, sizeof(made));

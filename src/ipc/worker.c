@@ -157,7 +157,7 @@ worker_check(void)
 	if (pg_atomic_read_u64(&progress->epoch) != my_epoch)
 	{
 		ereport(LOG,
-				(errmsg("%s is starting anew because its tables were created, dropped or replaced",
+				(errmsg("%s is restarting because its tables were created, dropped or replaced",
 						MyBgworkerEntry->bgw_type)));
 		proc_exit(0);
 	}

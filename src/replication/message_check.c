@@ -94,7 +94,8 @@ check_parties(const MessageHeader *header, uint64 speaker, Refusal *refusal)
 		return refuse(refusal, STAT_REFUSED_FORGED, "this node sends no messages to itself", NULL);
 	if (speaker != 0 && header->from != speaker)
 		return refuse(refusal, STAT_REFUSED_FORGED,
-					  psprintf("this session may not speak as member " UINT64_FORMAT, header->from),
+					  psprintf("this session may not send messages as member " UINT64_FORMAT,
+							   header->from),
 					  "Its role is bound to another one: see store.peer_member and store.grant_peer().");
 	if (header->kind == MESSAGE_HELLO && status_is_former(header->from))
 		return refuse(refusal, STAT_REFUSED_REMOVED,
@@ -160,7 +161,8 @@ message_check(const char *data, Size *length, uint64 speaker, Refusal *refusal)
 	if (!message_check_length(*length, refusal))
 		return false;
 	if (!message_check_trailer(data, length, &number))
-		return refuse(refusal, STAT_REFUSED_DAMAGED, "malformed message: it is not whole", NULL);
+		return refuse(refusal, STAT_REFUSED_DAMAGED, "malformed message: incomplete or corrupt",
+													 NULL);
 	problem = message_decode_header(data, *length, &header);
 	if (problem == NULL)
 	{

@@ -103,7 +103,7 @@ ready_restore(struct raft *node, const RaftLogContents *contents, uint64 applied
 				  pg_prng_uint64(&pg_global_prng_state), &violation) != RAFT_OK)
 		ereport(ERROR,
 				(errcode(ERRCODE_DATA_CORRUPTED),
-				 errmsg("the stored state of this member contradicts itself: \"%s\" does not hold, "
+				 errmsg("the stored Raft state is inconsistent: \"%s\" does not hold, "
 						UINT64_FORMAT " was expected and " UINT64_FORMAT " found",
 						violation.rule ? violation.rule : "unknown",
 						violation.expected, violation.found)));

@@ -142,7 +142,8 @@ take_pointer(JsonbContainer *object, const char *name, int number,
 		return refuse(error, "Operation %d: member \"%s\" must be a string, but its type is %s.",
 					  number, name, JsonbTypeName(text));
 	if (!parse_pointer(text, pointer))
-		return refuse(error, "Operation %d: member \"%s\" is \"%.*s\", which is no JSON pointer.",
+		return refuse(error, "Operation %d: member \"%s\" is \"%.*s\", which is not a JSON "
+							 "pointer.",
 					  number, name, text->val.string.len, text->val.string.val);
 	return true;
 }
@@ -481,7 +482,7 @@ add(Tree *tree, const Operation *operation, const JsonbValue *value)
 	parent = find_node(tree, path, path->n_tokens - 1);
 	token = &path->tokens[path->n_tokens - 1];
 	if (parent == NULL || (!value_is_object(parent) && !value_is_array(parent)))
-		return refuse_operation(tree, operation, path, "there is nothing to add to");
+		return refuse_operation(tree, operation, path, "the parent object or array does not exist");
 	open_node(parent);
 	if (parent->type == jbvObject)
 	{
@@ -491,9 +492,9 @@ add(Tree *tree, const Operation *operation, const JsonbValue *value)
 
 	at = array_index(token, parent->val.array.nElems);
 	if (at < 0)
-		return refuse_operation(tree, operation, path, "that is no index of an array");
+		return refuse_operation(tree, operation, path, "invalid array index");
 	if (at > parent->val.array.nElems)
-		return refuse_operation(tree, operation, path, "the index is behind the end of the array");
+		return refuse_operation(tree, operation, path, "the array index is out of range");
 	insert_element(parent, at, value);
 	return true;
 }
@@ -616,7 +617,7 @@ perform(Tree *tree, const Operation *operation)
 			if (node == NULL)
 				return refuse_operation(tree, operation, path, "there is no such value");
 			return node_equals(node, &operation->value) ||
-				refuse_operation(tree, operation, path, "the value is another");
+				refuse_operation(tree, operation, path, "the value does not match");
 	}
 	return false;				/* keep compiler quiet */
 }

@@ -180,9 +180,10 @@ check_kind(const char *what, const char *s, const char *group, ObjectError *erro
 		return true;
 
 	refuse(error,
-		   "%s must begin with an upper-case ASCII letter, go on with ASCII letters and digits, and not be longer than %d bytes.",
+		   "%s must begin with an upper-case ASCII letter, contain only ASCII letters and digits, "
+		   "and not be longer than %d bytes.",
 		   what, MAX_LABEL_LENGTH);
-	error->hint = "Kinds are written as in a manifest, such as \"Pod\"; not \"pods\".";
+	error->hint = "Write the kind as in a manifest, for example \"Pod\" instead of \"pods\".";
 	return false;
 }
 

@@ -386,7 +386,8 @@ limit_finalizers(const Command *command, OpenObject *open, const OpenObject *sto
 		return true;
 	refuse(outcome, ERRCODE_INVALID_PARAMETER_VALUE,
 		   psprintf("no finalizers can be added to %s", key_display(&command->key)),
-		   psprintf("It is being deleted, and its finalizers may only go. Field metadata.finalizers has a new one, \"%.*s\".",
+		   psprintf("It is being deleted, so finalizers can only be removed. Field "
+					"metadata.finalizers adds \"%.*s\".",
 					added.val.string.len, added.val.string.val),
 		   NULL);
 	return false;
@@ -690,7 +691,7 @@ patch_strategic(const Command *command, Jsonb *target, Jsonb *registered, Object
 	if (schema_open(&command->key, registered, &schema))
 		return strategic_merge_patch(target, command->body, &schema, error);
 	error->sqlstate = ERRCODE_FEATURE_NOT_SUPPORTED;
-	error->detail = psprintf("Nothing is known of the lists in a %s of %s.",
+	error->detail = psprintf("No list merge strategy is known for kind %s of %s.",
 							 command->key.kind, key_api_version(&command->key));
 	error->hint = "Register its schema with store.register_schema(), or use a merge or JSON patch.";
 	return NULL;

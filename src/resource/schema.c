@@ -326,7 +326,7 @@ check_place(JsonbContainer *schema, const PathStep *step, ObjectError *error)
 	ListKeys	keys = {.kind = LIST_ATOMIC};
 
 	if (member_value(schema, "$ref", &value))
-		return refuse(error, step, "refers to another schema; it must have everything in place");
+		return refuse(error, step, "refers to another schema, which is not supported");
 	if (member_value(schema, LIST_TYPE, &value))
 	{
 		if (!string_is(&value, "map") && !string_is(&value, "set") && !string_is(&value, "atomic"))
@@ -343,7 +343,7 @@ check_place(JsonbContainer *schema, const PathStep *step, ObjectError *error)
 		!string_is(&value, "replace") && !string_is(&value, "retainKeys"))
 		return refuse(error, step, "has an unknown %s", PATCH_STRATEGY);
 	if (member_value(schema, PATCH_MERGE_KEY, &value) && value.type != jbvString)
-		return refuse(error, step, "has a %s that is no string", PATCH_MERGE_KEY);
+		return refuse(error, step, "has a %s that is not a string", PATCH_MERGE_KEY);
 	return true;
 }
 

@@ -194,7 +194,9 @@ take_key(Scanner *scanner)
 		refuse_token(scanner, "the key of a label");
 	if (!is_label_key(s, scanner->length))
 		refuse("label",
-			   "At character %d: \"%.*s\" is no key of a label: a name of at most %d letters, digits, \"-\", \"_\" and \".\" that begins and ends with a letter or digit, optionally behind a DNS subdomain and \"/\".",
+			   "At character %d: \"%.*s\" is not a valid label key: a name of at most %d letters, "
+			   "digits, \"-\", \"_\" and \".\" that begins and ends with a letter or digit, "
+			   "optionally after a DNS subdomain and \"/\".",
 			   place(scanner), scanner->length, s, MAX_NAME_LENGTH);
 	key = pnstrdup(s, scanner->length);
 	advance(scanner);
@@ -213,7 +215,8 @@ take_value(Scanner *scanner)
 		return pstrdup("");
 	if (!is_label_name(scanner->token, scanner->length))
 		refuse("label",
-			   "At character %d: \"%.*s\" is no value of a label: at most %d letters, digits, \"-\", \"_\" and \".\", beginning and ending with a letter or digit.",
+			   "At character %d: \"%.*s\" is not a valid label value: at most %d letters, digits, "
+			   "\"-\", \"_\" and \".\", beginning and ending with a letter or digit.",
 			   place(scanner), scanner->length, scanner->token, MAX_NAME_LENGTH);
 	value = pnstrdup(scanner->token, scanner->length);
 	advance(scanner);

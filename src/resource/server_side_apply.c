@@ -205,7 +205,7 @@ take_from_others(Managers *managers, const Manager *self, const FieldSet *change
 	if (causes.n > APPLY_MAX_CAUSES)
 		appendStringInfo(&causes.text, "\nAnd %d more.", causes.n - APPLY_MAX_CAUSES);
 	return refuse(error, ERRCODE_T_R_SERIALIZATION_FAILURE, "conflict", causes.text.data,
-				  "Leave these fields out, give them the values that they have, or take them with force.");
+				  "Omit these fields, keep their current values, or use force to take ownership.");
 }
 
 /* ------------------------------------------------------------------------

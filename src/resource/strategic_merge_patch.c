@@ -473,7 +473,7 @@ delete_from_list(const JsonbPair *directive, Fields *merged, const PathStep *ste
 		return true;
 	list = fields_find_key(merged, &field);
 	if (list != NULL && !value_is_array(list))
-		return refuse(error, &inner, "is to lose values, but it is not a list");
+		return refuse(error, &inner, "has values to delete, but is not a list");
 	if (list != NULL)
 		delete_values(list, &directive->value);
 	return true;

@@ -486,7 +486,7 @@ policy_check_peer(void)
 		(is_restricted(table) && !is_peer(table)))
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
-				 errmsg("permission denied to speak as a member"),
+				 errmsg("permission denied to act as a member"),
 				 errdetail("Neither privileges nor belonging to the role of one member let role \"%s\" do that.",
 						   GetUserNameFromId(right.role, false)),
 				 errhint("Use store.grant_peer().")));
@@ -508,7 +508,7 @@ policy_check_admin(const char *function)
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 				 errmsg("permission denied to call %s", function),
-				 errdetail("Privileges alone do not let role \"%s\" steer the cluster.",
+				 errdetail("Privileges alone do not let role \"%s\" administer the cluster.",
 						   GetUserNameFromId(GetUserId(), false)),
 				 errhint("Use store.grant_admin().")));
 }
@@ -520,7 +520,7 @@ policy_check_superuser(const char *function)
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 				 errmsg("permission denied to call %s", function),
-				 errdetail("Only superusers can make and mend nodes.")));
+				 errdetail("Only superusers can add and recover nodes.")));
 }
 
 /* Tell whether the current role may read all events of a kind; NULL: of all, Secrets, too. */

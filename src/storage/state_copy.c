@@ -155,7 +155,7 @@ check_row(TupleDesc target, Datum *values, const bool *isnull)
 		if (problem != NULL)
 			ereport(ERROR,
 					(errcode(ERRCODE_PROTOCOL_VIOLATION),
-					 errmsg("the copy of the state is malformed: %s", problem)));
+					 errmsg("received Raft snapshot is malformed: %s", problem)));
 		values[i] = PointerGetDatum(bytes);
 	}
 }
@@ -245,11 +245,11 @@ state_copy_install(const AppliedPosition *position)
 	if (digest != position->digest)
 		ereport(ERROR,
 				(errcode(ERRCODE_DATA_CORRUPTED),
-				 errmsg("the copy of the state is not what its sender has applied"),
+				 errmsg("checksum mismatch in received Raft snapshot"),
 				 errdetail("The digest of its resources is %016llx, and %016llx was expected.",
 						   (unsigned long long) digest,
 						   (unsigned long long) position->digest),
-				 errhint("Call store.verify() to see which members are damaged.")));
+				 errhint("Call store.verify() to find the corrupt members.")));
 
 	history_open();
 	for (int part = STATE_EVENTS; part < N_STATE_PARTS; part++)

@@ -218,7 +218,7 @@ const char *
 state_machine_loss(const AppliedPosition *position, uint64 last_event)
 {
 	if (last_event > position->index || (position->index == 0 && !state_machine_is_empty()))
-		return "the store has lost how far its tables are";
+		return "the store's applied index is missing";
 	if (table_query_number("SELECT 1::pg_catalog.int8 FROM store.resources"
 						   " UNION ALL SELECT 1 FROM store.keys LIMIT 1") == 0 &&
 		position->digest != state_machine_auxiliary_digest(SnapshotSelf))

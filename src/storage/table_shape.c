@@ -224,7 +224,7 @@ shape_difference(Relation table)
 			return difference;
 	}
 	if (table->rd_rel->relkind != shape->kind)
-		return psprintf("\"store.%s\" is no table any more", name);
+		return psprintf("\"store.%s\" is no longer a table", name);
 	if (!shape->staged && table->rd_rel->relpersistence != RELPERSISTENCE_PERMANENT)
 		return psprintf("table \"store.%s\" is unlogged, so a crash empties it", name);
 	return NULL;

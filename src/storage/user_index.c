@@ -191,7 +191,7 @@ take_out_of_service(Relation table, Oid index, const char *reason)
 					name, STORE_SCHEMA, RelationGetRelationName(table)),
 			 errdetail_internal("%s", reason),
 			 is_private(table) ? errhint("Drop it.") :
-			 errhint("Drop it, or mend what is wrong and call REINDEX INDEX %s.",
+			 errhint("Drop the index, or fix the cause and run REINDEX INDEX %s.",
 					 quote_qualified_identifier(STORE_SCHEMA, name))));
 }
 
@@ -285,7 +285,7 @@ give_up(UserIndexes *all, ErrorData *error)
 	if (all->n_rows == 0)
 		reason = psprintf("it cannot be used: %s", error->message);
 	else
-		reason = psprintf("it could not take %s: %s", resource_name(all->rows[all->row]),
+		reason = psprintf("it could not index %s: %s", resource_name(all->rows[all->row]),
 						  error->message);
 	if (index->rel != NULL)
 		index_close(index->rel, NoLock);
@@ -359,7 +359,7 @@ user_indexes_open(Relation table, List *oids)
 	{
 		foreach(lc, oids)
 			take_out_of_service(table, lfirst_oid(lc),
-								"this table has the store's own indexes, and no others");
+								"this table does not support additional indexes");
 		return NULL;
 	}
 

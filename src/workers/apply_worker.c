@@ -306,8 +306,8 @@ await_commit(uint64 index, uint64 truncations)
 	}
 	pg_atomic_write_u64(&progress->expected_index, 0);
 	ereport(LOG,
-			(errmsg("store apply worker is starting anew, because entry " UINT64_FORMAT
-					" was not committed", index)));
+			(errmsg("store apply worker is restarting because entry " UINT64_FORMAT " was not "
+					"committed", index)));
 	proc_exit(0);
 }
 
@@ -505,7 +505,8 @@ report_failure(int code, Datum arg)
 	if (code == 0 || ProcDiePending)
 		return;
 	snprintf(problem, sizeof(problem),
-			 "the apply worker failed after index " UINT64_FORMAT " and tries again; see the server log",
+			 "the apply worker failed after index " UINT64_FORMAT " and is retrying; see the "
+			 "server log",
 			 worker.applied);
 	status_set_problem(WORKER_APPLY, problem);
 }

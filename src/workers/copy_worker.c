@@ -135,12 +135,12 @@ begin_copy(const NodeStatus *node, const CopyRequest *request)
 	if (rows->n_rows != 1)
 		ereport(ERROR,
 				(errcode(ERRCODE_PROTOCOL_VIOLATION),
-				 errmsg("the peer did not say what it has to copy")));
+				 errmsg("the peer did not send a Raft snapshot header")));
 	worker.format = number(rows, 0);
 	if (worker.format < COPY_FORMAT_0_1 || worker.format > COPY_FORMAT)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-				 errmsg("the copy is of format %s, and this server knows format %d",
+				 errmsg("the Raft snapshot has format %s, but this server supports format %d",
 						peer_text(rows, 0), COPY_FORMAT),
 				 errhint("Upgrade the extension's library and restart the server.")));
 	worker.state.index = number(rows, 1);
@@ -168,7 +168,7 @@ check_membership(void)
 	if (problem != NULL || membership->n_members == 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_PROTOCOL_VIOLATION),
-				 errmsg("the membership that came with the copy is malformed: %s",
+				 errmsg("the membership in the Raft snapshot is malformed: %s",
 						problem ? problem : "it is empty")));
 	pfree(membership);
 }
@@ -216,8 +216,8 @@ check_rows(uint64 n_came, uint64 n_sent, const char *whose)
 	if (n_came != n_sent)
 		ereport(ERROR,
 				(errcode(ERRCODE_PROTOCOL_VIOLATION),
-				 errmsg("the copy is incomplete"),
-				 errdetail(UINT64_FORMAT " rows of %s came, and there are " UINT64_FORMAT ".",
+				 errmsg("received Raft snapshot is incomplete"),
+				 errdetail(UINT64_FORMAT " rows of %s were received instead of " UINT64_FORMAT ".",
 						   n_came, whose, n_sent)));
 }
 
@@ -313,7 +313,7 @@ install(void)
 	if (!borrow_log())
 	{
 		ereport(LOG,
-				(errmsg("the copy of the store as of index " UINT64_FORMAT " is not needed any more",
+				(errmsg("the Raft snapshot at index " UINT64_FORMAT " is no longer needed",
 						worker.state.index)));
 		copy_fulfilled();
 		proc_exit(0);
@@ -348,7 +348,8 @@ report_failure(const char *peer)
 	ErrorData  *error = CopyErrorData();
 	char		problem[256];
 
-	snprintf(problem, sizeof(problem), "copying the store from \"%s\" failed and is tried again: %s%s%s",
+	snprintf(problem, sizeof(problem), "could not fetch a Raft snapshot from \"%s\", retrying: "
+									   "%s%s%s",
 			 peer, error->message, error->detail ? ": " : "",
 			 error->detail ? error->detail : "");
 	status_set_problem(WORKER_COPY, problem);
@@ -366,8 +367,8 @@ attempt(const NodeStatus *node, const CopyRequest *request)
 
 		strlcpy(worker.progress.peer, peer->name, sizeof(worker.progress.peer));
 		ereport(LOG,
-				(errmsg("copying the store from member \"%s\"", peer->name),
-				 errdetail("The log that this node needs is gone from its cluster.")));
+				(errmsg("fetching a Raft snapshot from member \"%s\"", peer->name),
+				 errdetail("The log entries that this node needs have been compacted.")));
 		pull_copy(node, request, peer);
 		install();
 	}
@@ -405,7 +406,7 @@ store_copy_main(Datum arg)
 	attempt(node, &request);
 	status_set_problem(WORKER_COPY, NULL);
 	ereport(LOG,
-			(errmsg("this node was brought up to date by a copy as of index " UINT64_FORMAT,
+			(errmsg("installed a Raft snapshot at index " UINT64_FORMAT,
 					worker.state.index),
 			 errdetail(UINT64_FORMAT " resources and " UINT64_FORMAT " events came from member \"%s\".",
 					   worker.progress.resources_done, worker.progress.events_done,

@@ -275,9 +275,10 @@ has_ended(void)
 		return child == 0;
 	child = 0;
 	ereport(LOG, (errmsg(ETCD_PROGRAM " has ended: %s", wait_result_to_str(status)),
-				  errdetail("It is started again.")));
+				  errdetail("It will be restarted.")));
 	status_set_problem(WORKER_ETCD,
-					   psprintf(ETCD_PROGRAM ", which serves clients of etcd, has ended and is started again: %s",
+					   psprintf(ETCD_PROGRAM ", which serves etcd clients, exited and is "
+											 "restarting: %s",
 								wait_result_to_str(status)));
 	problem_until = monotonic_ms() + REMEMBER_MS;
 	return true;

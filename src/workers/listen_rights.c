@@ -79,7 +79,7 @@ listen_rights_check(const Listening *which)
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 				 errmsg("permission denied to listen to channel \"%s\"", which->channel),
-				 errdetail("Role \"%s\" may not read all events that the channel may tell of.",
+				 errdetail("Role \"%s\" may not read all events on this channel.",
 						   GetUserNameFromId(which->role, false)),
 				 errhint("Use store.watch(), which returns what the role may read.")));
 }

@@ -91,7 +91,7 @@ blame(bool overdue)
 						END_FILLS_QUEUE);
 	}
 	SPI_finish();
-	return result ? result : pstrdup("no process that listens is seen to hold it up");
+	return result ? result : pstrdup("no blocking listener was found");
 }
 
 static void

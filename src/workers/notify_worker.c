@@ -458,7 +458,8 @@ publish_batch(void)
 	worker_begin("publishing events");
 	if (!listen_rights_enforce())
 	{
-		status_set_problem(PROBLEM_QUEUE, "notifications wait for the end of a session that may not listen any more");
+		status_set_problem(PROBLEM_QUEUE, "notifications wait until a session that lost its "
+										  "LISTEN privilege ends");
 		worker_commit();
 		return END_MS;
 	}
@@ -524,7 +525,8 @@ report_failure(int code, Datum arg)
 {
 	if (code != 0 && !ProcDiePending)
 		status_set_problem(WORKER_NOTIFY,
-						   "notifications are delayed: the notify worker failed and tries again; see the server log");
+						   "notifications are delayed: the notify worker failed and is retrying; "
+						   "see the server log");
 }
 
 void

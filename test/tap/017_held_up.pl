@@ -148,7 +148,7 @@ kill 'CONT', worker_pid($alone, 'raft');
 health_becomes($alone, qr/^OK/, 'and with it again');
 $passed_by->{stdin} .= "SELECT 1;\n\\q\n";
 eval { $passed_by->{run}->finish };
-like($passed_by->{stderr}, qr/the store serves again on this node/,
+like($passed_by->{stderr}, qr/the store is available again on this node/,
 	'then the session ends, so that no pool keeps it');
 $alone->stop;
 

@@ -78,9 +78,9 @@ is($one->safe_psql('postgres', 'SELECT string_agg(place, $$, $$ ORDER BY place) 
 demand($one, 2_000_000_000);
 is_problem($one, qr/short of disk space/, 'a follower notices');
 my $text = is_refused($one, 'it refuses a put');
-like($text, qr/DETAIL:  In the file system of its .* \d+ MB are free; store\.min_free_space is 20/,
+like($text, qr/DETAIL:  The file system of its .* \d+ MB free; store\.min_free_space is 20/,
 	'how much is free, and where');
-like($text, qr/HINT:  .*store\.delete\(\) and store\.compact\(\) are still taken/,
+like($text, qr/HINT:  .*store\.delete\(\), store\.compact\(\) .* are still accepted/,
 	'and what to do');
 for my $write (
 	'store.create(' . StoreCluster::configmap('new', 1) . ')',
@@ -183,7 +183,7 @@ my ($least, $most, $place) = split /\|/, $one->safe_psql('postgres',
 demand($one, int(($least + $most) / 2) + 1);
 is_problem($one, qr/short of disk space/, 'the fullest decides');
 $place = $place =~ /"/ ? qr/tablespace "\w+"/ : qr/[\w ]+/;
-like(is_refused($one, 'it refuses a put'), qr/In the file system of its $place \d+ MB are free/,
+like(is_refused($one, 'it refuses a put'), qr/The file system of its $place has \d+ MB free/,
 	'and is named');
 demand($one, 0);
 is_problem($one, qr/^$/, 'with space again there is no problem');
@@ -228,7 +228,7 @@ $cluster->wait_for_leader;
 ok( StoreCluster::poll('the follower with space refuses', sub {
 		my ($state, $why) = put($third, 'told');
 
-		return $state eq '53100' && $why =~ /The leader, "node\d", has no majority/
+		return $state eq '53100' && $why =~ /The leader, "node\d", has no quorum/
 		  || $cluster->status($third, 'state') eq 'leader' && $state eq '53100';
 	}), 'a member with space refuses, too');
 

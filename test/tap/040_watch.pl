@@ -211,7 +211,7 @@ $start = put($alone, 'Pod', 'a', 'a', 1);
 $session = start_watch($alone, "store.watch($start, timeout => '1 hour')");
 wait_until_asleep($alone, $session);
 $alone->safe_psql('postgres', 'DROP EXTENSION store; CREATE EXTENSION store');
-like((answer($session))[0], qr/created anew or replaced/,
+like((answer($session))[0], qr/recreated or replaced/,
 	'who watches tables that are dropped is told so');
 
 done_testing();

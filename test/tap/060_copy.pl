@@ -133,7 +133,7 @@ sub copies_received
 {
 	my ($node) = @_;
 
-	return scalar(() = slurp_file($node->logfile) =~ /was brought up to date by a copy/g);
+	return scalar(() = slurp_file($node->logfile) =~ /installed a Raft snapshot/g);
 }
 
 sub wait_for_copy
@@ -200,7 +200,7 @@ is(copies_received($away), 1, 'one copy was enough');
 set_segment_size('64kB');
 is( $away->safe_psql('postgres', 'SELECT count(*) FROM store.progress_copy'),
 	'0', 'nothing is going on any more');
-unlike($cluster->status($away, 'problem'), qr/copy/, 'nothing is wrong with it');
+unlike($cluster->status($away, 'problem'), qr/copy|snapshot/, 'nothing is wrong with it');
 
 # It is a voter as good as any.
 $other->stop('immediate');
@@ -260,7 +260,7 @@ SQL
 	is($four->safe_psql('postgres', q{SELECT role FROM store.members WHERE name = 'node4'}),
 		'voter', 'a node joins all the same');
 	like(slurp_file($four->logfile),
-		qr/ERROR:  the copy of the state is not what its sender has applied/,
+		qr/ERROR:  checksum mismatch in received Raft snapshot/,
 		'it has refused a copy that does not add up')
 	  or die 'the damage has spread, and would be found in all that follows';
 	damage($leader, '- 1');

@@ -66,7 +66,7 @@ $_->stop for $cluster->nodes;
 my %LOST = (
 	'store.resources' => 'store.resources" has lost its rows',
 	'store.events' => 'store.events" has lost its rows',
-	'store.raft_applied_0, store.raft_applied_1' => 'has lost how far its tables are');
+	'store.raft_applied_0, store.raft_applied_1' => 'applied index is missing');
 
 for my $tables (sort keys %LOST)
 {

@@ -216,7 +216,7 @@ my $idle = session('stranger', '\c elsewhere', 'LISTEN anything', 'BEGIN', 'SELE
 sql(q{SELECT count(store.put(jsonb_build_object('apiVersion', 'v1', 'kind', 'Pod', 'metadata',
 	jsonb_build_object('name', repeat('long-', 40) || i)))) FROM generate_series(1, 300) AS i});
 ok(hears($listener, 'long-300'), 'others hear all there is');
-like(finish($idle), qr/DETAIL:  The session listened and did not read/,
+like(finish($idle), qr/DETAIL:  The session did not consume its notifications/,
 	'and it is told why it had to go');
 finish($listener);
 

@@ -155,7 +155,7 @@ for my $node ($cluster->nodes)
 put_objects();
 is_named($_) for $cluster->nodes;
 like($cluster->status($_, 'problem'),
-	qr/"by_term_\d" of table "store.raft_log_\d" is out of service: this table has/,
+	qr/"by_term_\d" of table "store.raft_log_\d" is out of service: this table does not/,
 	$_->name . ': the log has no indexes but its own') for $cluster->nodes;
 
 for my $writer (@writers)

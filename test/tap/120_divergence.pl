@@ -126,15 +126,15 @@ verdicts_are($_, '', 'a cluster that is well, asked at ' . $_->name) for $cluste
 }
 
 spoil($damaged, 'a');
-verdicts_are($_, "$name: its resources are not what it has applied",
+verdicts_are($_, "$name: its resources do not match its applied log entries",
 	'damage that nobody has met yet, asked at ' . $_->name)
   for $leader, $damaged;
 health_is($damaged, 'OK', '', 'nobody has met it');
 damage($well, q{UPDATE store.events_0 SET reason = 'spoilt' WHERE name = 'c'});
 verdicts_are(
 	$leader,
-	join("\n", sort "$name: its resources are not what it has applied",
-		$well->name . ': its history is not what a majority has'),
+	join("\n", sort "$name: its resources do not match its applied log entries",
+		$well->name . ": its history differs from the majority's"),
 	'damage to the history of another one');
 damage($well, q{UPDATE store.events_0 SET reason = 'operator' WHERE name = 'c'});
 
@@ -156,7 +156,7 @@ ok( $damaged->poll_query_until('postgres',
 		"SELECT now() > '$overdue' AND message !~ 'no progress' FROM store.health()"),
 	'its idle raft worker is not reported as hung');
 like($damaged->safe_psql('postgres', 'SELECT member, agrees, problem FROM store.verify()'),
-	qr/^$name\|f\|its resources are not what it has applied; this node is detached: [^;]*$/,
+	qr/^$name\|f\|its resources do not match its [^;]*; this node is detached: [^;]*$/,
 	'it knows that its tables were damaged');
 like(slurp_file($damaged->logfile), qr/WARNING:  this node stops serving: its state differs/,
 	'it says so in the log');

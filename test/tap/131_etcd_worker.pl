@@ -93,7 +93,7 @@ isnt(program($one), $program, 'a program that crashed is started again');
 is($session->query_safe('SELECT pg_backend_pid()'), $pid, 'and no session has ended');
 $session->quit;
 ok( $one->poll_query_until('postgres', q{SELECT status = 'WARNING' AND message ~
-		'^store-etcd, .* has ended and is started again: .*signal 9' FROM store.health()}),
+		'^store-etcd, .* exited and is restarting: .*signal 9' FROM store.health()}),
 	'which the health of the node tells');
 ok(StoreCluster::poll('the new program to report', sub {
 	return $one->safe_psql('postgres',

@@ -160,7 +160,7 @@ like(refusal($plain, '/app/a', '-H', 'Authorization: ' . sign_token('app', -1)),
 
 # Web pages of others, which a browser behind the firewall shows.
 like(refusal($plain, '/app/a', '-H', "Authorization: $token", '-H', 'Origin: http://evil.example'),
-	qr/no calls from web pages/, 'a browser makes no calls for web pages');
+	qr/cross-origin requests are not allowed/, 'a browser makes no calls for web pages');
 
 # Watchers are judged when they begin, and again.
 sub watch
@@ -208,7 +208,7 @@ like(refusal($plain, '/app/a', '-H', "Authorization: $token"), qr/permission den
 	'without LOGIN a token is worth nothing');
 refusal($plain, '/app/a', '-H', "Authorization: $token") for 1 .. 3;
 my @warnings = slurp_file($plain->logfile) =~
-  /WARNING: +(clients of etcd are refused as role "app": .*)/g;
+  /WARNING: +(etcd clients cannot use role "app": .*)/g;
 is(scalar @warnings, 1, 'which the log says once');
 like($plain->safe_psql('postgres', 'SELECT status, message FROM store.health()'),
 	qr/^WARNING\|.*\Q$warnings[0]\E/, 'and the health of the node');

@@ -214,7 +214,8 @@ sub restart_from_snapshot
 	  or croak 'the log is not compacted'
 	  for $cluster->running;
 	Installation::change($node, $installation);
-	ok($node->wait_for_log(qr/(?:copy|snapshot) as of index/, $offset), 'a Raft snapshot arrives');
+	ok($node->wait_for_log(qr/copy as of index|installed a Raft snapshot/, $offset),
+		'a Raft snapshot arrives');
 	return;
 }
 

@@ -52,7 +52,7 @@ like(http('/v3/kv/range', body => qq(\r\n {"key":"$key"}\t\n)), qr/"count":"1"/,
 $cluster->request($node, 'lease/grant', { ID => 1, TTL => 3600 });
 like(http('/v3/lease/keepalive', body => qq( {"ID":1}\n{"ID":1}\r\n)),
 	qr/\A200 (\{"result".*"TTL":"3600"\}\}\n){2}\z/, 'whitespace around streamed requests');
-like(http('/v3/lease/keepalive', body => qq({"ID":1}\n{"ID")), qr/ends within a message/,
+like(http('/v3/lease/keepalive', body => qq({"ID":1}\n{"ID")), qr/truncated message/,
 	'a truncated request is still an error');
 
 # Three watchers on one stream make several messages ready at once.

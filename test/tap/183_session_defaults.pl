@@ -55,7 +55,7 @@ is( $leader->safe_psql('postgres', 'SHOW log_parameter_max_length',
 
 my $port = PostgreSQL::Test::Cluster::get_free_port();
 my $empty = StoreCluster->server('empty', conf => "store.etcd_listen = '127.0.0.1:$port'\n");
-$empty->wait_for_log(qr/store-etcd: lost a session/);
+$empty->wait_for_log(qr/store-etcd: lost a connection/);
 unlike(slurp_file($empty->logfile), qr/ERROR:/, 'waiting for CREATE EXTENSION logs no error');
 
 done_testing();
