@@ -33,23 +33,16 @@ extern EtcdAuthorize authorize_login;
 extern EtcdAuthorize authorize_renew_tokens;
 
 /* auth_service.c */
-extern EtcdExecute etcd_auth_disable;
-extern EtcdExecute etcd_auth_enable;
 extern EtcdExecute etcd_auth_status;
+extern EtcdExecute etcd_auth_write;
 extern EtcdExecute etcd_authenticate;
 extern EtcdExecute etcd_login;
-extern EtcdExecute etcd_role_add;
-extern EtcdExecute etcd_role_delete;
 extern EtcdExecute etcd_role_get;
 extern EtcdExecute etcd_role_grant;
 extern EtcdExecute etcd_role_list;
-extern EtcdExecute etcd_role_revoke;
 extern EtcdExecute etcd_user_add;
 extern EtcdExecute etcd_user_change_password;
-extern EtcdExecute etcd_user_delete;
 extern EtcdExecute etcd_user_get;
-extern EtcdExecute etcd_user_grant;
 extern EtcdExecute etcd_user_list;
-extern EtcdExecute etcd_user_revoke;
 
 #endif							/* STORE_ETCD_AUTH_H */

@@ -247,50 +247,9 @@ etcd_role_grant(EtcdCall *call, StringInfo buf)
 	return propose(call, AUTH_ROLE_GRANT, &call->decoded.auth);
 }
 
+/* Propose the method's operation, with the fields of the request as its arguments. */
 const EtcdError *
-etcd_auth_enable(EtcdCall *call, StringInfo buf)
+etcd_auth_write(EtcdCall *call, StringInfo buf)
 {
-	return propose(call, AUTH_ENABLE, &call->decoded.auth);
-}
-
-const EtcdError *
-etcd_auth_disable(EtcdCall *call, StringInfo buf)
-{
-	return propose(call, AUTH_DISABLE, &call->decoded.auth);
-}
-
-const EtcdError *
-etcd_user_delete(EtcdCall *call, StringInfo buf)
-{
-	return propose(call, AUTH_USER_DELETE, &call->decoded.auth);
-}
-
-const EtcdError *
-etcd_user_grant(EtcdCall *call, StringInfo buf)
-{
-	return propose(call, AUTH_USER_GRANT, &call->decoded.auth);
-}
-
-const EtcdError *
-etcd_user_revoke(EtcdCall *call, StringInfo buf)
-{
-	return propose(call, AUTH_USER_REVOKE, &call->decoded.auth);
-}
-
-const EtcdError *
-etcd_role_add(EtcdCall *call, StringInfo buf)
-{
-	return propose(call, AUTH_ROLE_ADD, &call->decoded.auth);
-}
-
-const EtcdError *
-etcd_role_delete(EtcdCall *call, StringInfo buf)
-{
-	return propose(call, AUTH_ROLE_DELETE, &call->decoded.auth);
-}
-
-const EtcdError *
-etcd_role_revoke(EtcdCall *call, StringInfo buf)
-{
-	return propose(call, AUTH_ROLE_REVOKE, &call->decoded.auth);
+	return propose(call, call->auth_op, &call->decoded.auth);
 }

@@ -69,6 +69,7 @@ typedef struct EtcdCall
 	const char *method;
 	Bytes		request;
 	EtcdRequest decoded;
+	AuthOp		auth_op;		/* of the method, if it has one */
 	const char *role;			/* its name, or a token; "": a client without credentials */
 	const EtcdClient *client;	/* who this is; set by etcd_perform() */
 	EtcdView   *view;

@@ -33,6 +33,7 @@ typedef struct EtcdMethod
 	bool		(*needs_space) (const EtcdRequest *request);	/* NULL: never */
 	Exemption	exempt;
 	bool		(*is_local) (const EtcdRequest *request);	/* needs no barrier; NULL: never */
+	AuthOp		auth_op;		/* for etcd_auth_write() */
 } EtcdMethod;
 
 static const EtcdError *
@@ -146,24 +147,31 @@ static const EtcdMethod methods[] = {
 	{"Auth/Authenticate", decode_auth, authorize_authenticate, etcd_authenticate, NULL,
 	EXEMPT_NOBODY},
 	{"Auth/AuthStatus", NULL, authorize_reader, etcd_auth_status, NULL, EXEMPT_ANONYMOUS},
-	{"Auth/AuthEnable", decode_auth, authorize_admin, etcd_auth_enable, NULL, EXEMPT_NOBODY},
-	{"Auth/AuthDisable", decode_auth, authorize_admin, etcd_auth_disable, NULL, EXEMPT_NOBODY},
+	{"Auth/AuthEnable", decode_auth, authorize_admin, etcd_auth_write, NULL, EXEMPT_NOBODY,
+	.auth_op = AUTH_ENABLE},
+	{"Auth/AuthDisable", decode_auth, authorize_admin, etcd_auth_write, NULL, EXEMPT_NOBODY,
+	.auth_op = AUTH_DISABLE},
 	{"Auth/UserAdd", decode_auth, authorize_admin, etcd_user_add, NULL, EXEMPT_NOBODY},
 	{"Auth/UserGet", decode_auth, authorize_user_get, etcd_user_get, NULL, EXEMPT_NOBODY},
 	{"Auth/UserList", decode_auth, authorize_admin, etcd_user_list, NULL, EXEMPT_NOBODY},
-	{"Auth/UserDelete", decode_auth, authorize_admin, etcd_user_delete, NULL, EXEMPT_NOBODY},
+	{"Auth/UserDelete", decode_auth, authorize_admin, etcd_auth_write, NULL, EXEMPT_NOBODY,
+	.auth_op = AUTH_USER_DELETE},
 	{"Auth/UserChangePassword", decode_auth, authorize_admin, etcd_user_change_password, NULL,
 	EXEMPT_NOBODY},
-	{"Auth/UserGrantRole", decode_auth, authorize_admin, etcd_user_grant, NULL, EXEMPT_NOBODY},
-	{"Auth/UserRevokeRole", decode_auth, authorize_admin, etcd_user_revoke, NULL, EXEMPT_NOBODY},
-	{"Auth/RoleAdd", decode_auth, authorize_admin, etcd_role_add, NULL, EXEMPT_NOBODY},
+	{"Auth/UserGrantRole", decode_auth, authorize_admin, etcd_auth_write, NULL, EXEMPT_NOBODY,
+	.auth_op = AUTH_USER_GRANT},
+	{"Auth/UserRevokeRole", decode_auth, authorize_admin, etcd_auth_write, NULL, EXEMPT_NOBODY,
+	.auth_op = AUTH_USER_REVOKE},
+	{"Auth/RoleAdd", decode_auth, authorize_admin, etcd_auth_write, NULL, EXEMPT_NOBODY,
+	.auth_op = AUTH_ROLE_ADD},
 	{"Auth/RoleGet", decode_auth, authorize_role_get, etcd_role_get, NULL, EXEMPT_NOBODY},
 	{"Auth/RoleList", decode_auth, authorize_admin, etcd_role_list, NULL, EXEMPT_NOBODY},
-	{"Auth/RoleDelete", decode_auth, authorize_admin, etcd_role_delete, NULL, EXEMPT_NOBODY},
+	{"Auth/RoleDelete", decode_auth, authorize_admin, etcd_auth_write, NULL, EXEMPT_NOBODY,
+	.auth_op = AUTH_ROLE_DELETE},
 	{"Auth/RoleGrantPermission", decode_auth, authorize_admin, etcd_role_grant, NULL,
 	EXEMPT_NOBODY},
-	{"Auth/RoleRevokePermission", decode_auth, authorize_admin, etcd_role_revoke, NULL,
-	EXEMPT_NOBODY},
+	{"Auth/RoleRevokePermission", decode_auth, authorize_admin, etcd_auth_write, NULL,
+	EXEMPT_NOBODY, .auth_op = AUTH_ROLE_REVOKE},
 
 	/* For store-etcd itself; clients cannot name these. */
 	{"Endpoint/Report", NULL, authorize_reader, etcd_report},
@@ -252,6 +260,7 @@ execute(const EtcdMethod *method, EtcdCall *call)
 	OwnerScope	scope;
 	StringInfoData buf;
 
+	call->auth_op = method->auth_op;
 	call->answer = (Datum) 0;
 	call->command.len = 0;
 	initStringInfo(&buf);
