@@ -13,7 +13,8 @@ FUZZ_SEED ?= 0
 JOBS ?= 2
 FUZZ_BUILD = build/fuzz
 
-FUZZ_TARGETS = message command membership initial_cluster jsonb object record raft etcd json http1
+FUZZ_TARGETS = message command membership initial_cluster jsonb object record raft etcd json http1 \
+	auth token backup
 
 # The pure layer, the core, and what stands in for the server.
 FUZZ_ETCD = etcd/buffer etcd/json_read etcd/json_write etcd/message
@@ -58,6 +59,19 @@ $(FUZZ_BUILD)/%.o: test/fuzz/%.c $(FUZZ_HEADERS)
 	$(FUZZ_CLANG) $(FUZZ_CFLAGS) -fsanitize=fuzzer-no-link -c -o $@ $<
 
 $(FUZZ_BUILD)/fuzz_initial_cluster: $(FUZZ_BUILD)/common/initial_cluster.o
+
+$(FUZZ_BUILD)/fuzz_auth: $(addprefix $(FUZZ_BUILD)/, \
+	storage/auth_store.o storage/token_store.o protocol/etcd_response.o)
+
+$(FUZZ_BUILD)/fuzz_token.o: src/etcd_api/token.c
+
+$(FUZZ_BUILD)/fuzz_backup: $(FUZZ_BUILD)/storage/backup_file.o
+$(FUZZ_BUILD)/storage/backup_file.o: FUZZ_CFLAGS += \
+	-Derrstart_cold=refuse_file -Dpalloc=allocate_or_refuse
+
+# These parsers share their files with code that needs a server.  Reaching that code crashes.
+$(FUZZ_BUILD)/fuzz_token $(FUZZ_BUILD)/fuzz_backup: FUZZ_LDFLAGS += \
+	-no-pie -Wl,--unresolved-symbols=ignore-in-object-files
 
 $(FUZZ_BUILD)/fuzz_record.o: test/raft/replay.c
 

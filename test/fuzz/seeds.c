@@ -16,6 +16,7 @@
 
 #include <sys/stat.h>
 
+#include "protocol/etcd_wire.h"
 #include "protocol/protobuf.h"
 #include "record.h"
 #include "resource/jsonb_object.h"
@@ -170,6 +171,37 @@ write_requests(void)
 		write_seed("http1", i, http[i], strlen(http[i]));
 }
 
+/* A token, and commands that set up root, enable authentication, use a role and renew a token. */
+static void
+write_credentials(void)
+{
+	static const char token[] = {ETCD_TOKEN_OF_USER, '6', '1', '.', '7', 'f', '.', '0', '0'};
+	static const char commands[] =
+		"\x0b\x0a\x04root\x12\x01v\x20\x03"
+		"\x0e\x0a\x04root\x12\x04root\x20\x06"
+		"\x02\x20\x01"
+		"\x05\x0a\x01r\x20\x08"
+		"\x0c\x0a\x01r\x12\x05\x08\x02\x12\x01k\x20\x0a"
+		"\x0b\x0a\x04root\x12\x01r\x20\x06"
+		"\x08\x0a\x01r\x12\x01k\x20\x0b"
+		"\x05\x0a\x01r\x20\x09"
+		"\x14\x12\x10\x0a\x07\x12\x01s\x18\x01\x20\x01\x12\x05\x0a\x01t\x28\x09\x20\x0c";
+
+	write_seed("token", 0, token, sizeof(token));
+	write_seed("auth", 0, commands, sizeof(commands) - 1);
+}
+
+/* A backup snapshot with one record, in the third table. */
+static void
+write_backup(void)
+{
+	char		file[512 + 32] = "STORESNP\0\0\0\1" "\0\0\0\0\0\0\0\7" "\0\0\0\0\0\0\0\0"
+		"\3" "\0\0\0\1t" "\0\0\0\1b" "\xff\xff\xff\xff" "\0\0\0\20";
+
+	file[512 - sizeof(int64) - 1] = 1;
+	write_seed("backup", 0, file, sizeof(file));
+}
+
 static void
 append_field(StringInfo buf, int number, const void *data, int length)
 {
@@ -248,6 +280,8 @@ main(int argc, char **argv)
 	directory = argv[1];
 	pg_prng_seed(&prng, 1);
 	write_requests();
+	write_credentials();
+	write_backup();
 	write_seed("initial_cluster", 0, members, strlen(members));
 
 	for (i = 0; i < SEEDS_PER_TARGET; i++)
