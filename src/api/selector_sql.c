@@ -18,6 +18,7 @@
 #include "api/api.h"
 #include "api/selector_sql.h"
 
+#include "api/field.h"
 #include "catalog/pg_type.h"
 #include "common/compat.h"
 #include "resource/jsonb_object.h"
@@ -159,6 +160,8 @@ append_field_term(const FieldTerm *term, StringInfo text, SqlArguments *argument
 			break;
 		case FIELD_PATH:
 			appendStringInfo(text,
+							 !term->negated && field_can_match(term->value) ?
+							 " AND (store.field(object, $%d) OPERATOR(pg_catalog.=) $%d)%s" :
 							 " AND (coalesce(object OPERATOR(pg_catalog.#>>) $%d, '')"
 							 " COLLATE pg_catalog.\"C\" OPERATOR(pg_catalog.=) $%d)%s",
 							 add_texts(arguments, term->steps, term->n_steps),

@@ -223,6 +223,7 @@ my @calls = (
 	'SELECT store.changes(store.history_start())',
 	q{SELECT store.snapshot(), store_internal.etcd_snapshot('postgres')},
 	'SELECT store.check_members(), store.export_access(), store_internal.raft_probe()',
+	q{SELECT store.field('{}', '{a}'), store.field_index_ddl('Pod', '{a}')},
 	'TABLE store.certificates; TABLE store.member_config',
 	q{SELECT store_internal.find_garbage('{00000000-0000-0000-0000-000000000000}', 1, 0)},
 	q{SELECT store.patch('Pod', 'a', '{}', 'n', 'v1', 'merge', NULL, 'operator', NULL, false,
