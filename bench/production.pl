@@ -1,205 +1,159 @@
-# The cases of bench/production.  A side is three members of store or of etcd.
+# The cases of bench/production.
 
 use strict;
 use warnings;
 
+use FindBin;
+use lib "$FindBin::Bin/perl";
+
 use Carp;
-use EtcdCluster;
-use IPC::Run;
-use JSON::PP;
-use List::Util qw(max sum);
+use List::Util qw(max min);
+use Measure qw(report observe measure median table summarize plot);
 use PostgreSQL::Test::Utils;
+use Systems qw(start_systems start_program postmaster processes time_crash time_join
+  add_store_server);
 use Test::More;
-use Time::HiRes qw(sleep time);
 
 my $rounds = $ENV{ROUNDS} // 5;
 my $slice = $ENV{SLICE} // 3;
+my ($cluster, $store, @systems);
 
-# The test library changes the first three from their defaults.
-my $settings = <<"CONF" . ($ENV{BENCH_SETTINGS} // '');
-wal_level = replica
-store.election_timeout = 1s
-store.request_timeout = 5s
-CONF
-my $directory = PostgreSQL::Test::Utils::tempdir();
-my $cluster = EtcdCluster->new(conf => $settings);
-my ($follower) = $cluster->others($cluster->wait_for_leader);
-my $store = {
-	name => 'store',
-	urls => [ map { $cluster->url($_) } $follower, $cluster->others($follower) ],
-	pids => [ map { postmaster($_) } $cluster->nodes ]
-};
-my @etcds;
-
-END
+sub load_command
 {
-	local $? = 0;
-	$_->kill_kill(grace => 1) for @etcds;
-}
-
-sub report
-{
-	my ($format, @values) = @_;
-
-	append_to_file($ENV{BENCH_RESULT}, sprintf "$format\n", @values);
-	return;
-}
-
-sub postmaster
-{
-	my ($node) = @_;
-
-	return slurp_file($node->data_dir . '/postmaster.pid') =~ /^(\d+)/x;
-}
-
-sub start_etcd
-{
-	my @urls = map { 'https://127.0.0.1:' . PostgreSQL::Test::Cluster::get_free_port() } 0 .. 5;
-	my @tls = (
-		'cert-file=' . $cluster->file('server.crt'),
-		'key-file=' . $cluster->file('server.key'),
-		'trusted-ca-file=' . $cluster->file('ca.crt'),
-		'client-cert-auth');
-
-	for my $i (0 .. 2)
-	{
-		my @flags = (
-			"name=etcd$i", "data-dir=$directory/etcd$i",
-			'log-level=error', 'quota-backend-bytes=8589934592',
-			'initial-cluster=' . join(',', map { "etcd$_=$urls[$_ + 3]" } 0 .. 2),
-			(map { "$_-client-urls=$urls[$i]" } qw(listen advertise)),
-			(map { "$_-peer-urls=$urls[$i + 3]" } qw(listen initial-advertise)),
-			@tls, map { "peer-$_" } @tls);
-
-		push @etcds, IPC::Run::start([ 'etcd', map { "--$_" } @flags ]);
-	}
-	return { name => 'etcd', urls => [ @urls[ 0 .. 2 ] ], pids => [ map { pid_of($_) } @etcds ] };
-}
-
-sub pid_of
-{
-	my ($harness) = @_;
-
-	return $harness->{KIDS}[0]{PID};
-}
-
-# Read a file of /proc for processes and their descendants, any of which may exit meanwhile.
-sub read_proc
-{
-	my ($name, @pids) = @_;
-	my @contents;
-
-	while (my $pid = shift @pids)
-	{
-		push @pids, split q{ }, eval { slurp_file("/proc/$pid/task/$pid/children") } // '';
-		push @contents, eval { slurp_file("/proc/$pid/$name") } // ();
-	}
-	return @contents;
-}
-
-# Return the CPU microseconds and the bytes written to disk so far, and the Raft term.
-sub usage
-{
-	my ($side) = @_;
-	my @pids = @{ $side->{pids} };
+	my ($system, @arguments) = @_;
 
 	return (
-		10_000 * sum(map { (split q{ }, s/.*[)]//rx)[ 11 .. 14 ] } read_proc('stat', @pids)),
-		sum(map { /^write_bytes: \s (\d+)/mx } read_proc('io', @pids)),
-		$cluster->request(undef, 'maintenance/status', {}, url => $side->{urls}[0])->{raftTerm});
-}
-
-# Run a command.  Return its output, its seconds, and the largest private memory of a process
-# among the given ones, in MB, sampled twice a second.
-sub observe
-{
-	my ($pids, @command) = @_;
-	my ($start, $memory, $ticks) = (time, 0, 0);
-	my $run = IPC::Run::start(\@command, '>', \my $output, '2>', \my $errors);
-
-	while ($run->pumpable)
-	{
-		$run->pump_nb;
-		sleep 0.05;
-		next if $ticks++ % 10;
-		$memory = max($memory,
-			map { /^RssAnon: \s+ (\d+)/mx } read_proc('status', @$pids ? @$pids : pid_of($run)));
-	}
-	$run->finish or croak "@command: $errors";
-	return ($output, time - $start, $memory / 1024);
+		'load', "-duration=${slice}s",
+		-tls => $cluster->file(''),
+		-endpoints => join(',', @{ $system->{urls} }), @arguments);
 }
 
 sub load
 {
-	my ($side, @arguments) = @_;
-	my @before = usage($side);
-	my ($output, undef, $memory) = observe(
-		$side->{pids}, 'load', "-duration=${slice}s",
-		-tls => $cluster->file(''),
-		-endpoints => join(',', @{ $side->{urls} }), @arguments);
-	my @after = usage($side);
-	my $figures = decode_json($output);
+	my ($system, @arguments) = @_;
 
-	@$figures{qw(memory cpu written elections)} =
-	  ($memory, map { $after[$_] - ($before[$_] // $after[$_]) } 0 .. 2);
-	return $figures;
+	return measure($system, load_command($system, @arguments));
 }
 
-# Measure both sides in alternating rounds, and report every run and the median ratio.
-sub compare
+# kine has no transactions of several keys.
+sub fill
 {
-	my ($etcd, $title, @arguments) = @_;
-	my @ratios;
+	my ($system, @arguments) = @_;
+	my $run = load($system, @arguments, $system->{name} eq 'kine' ? 'create' : qw(-clients=3 fill));
 
-	report("%s\n%-8s" . '%11s' x 7,
-		$title, '', 'per second', 'p50 ms', 'p99 ms', 'CPU us/op', 'disk B/op', 'peak MB',
-		'elections');
-	for (1 .. $rounds)
-	{
-		my @rates;
-
-		for my $side ($etcd, $store)
-		{
-			my $run = load($side, @arguments);
-
-			push @rates, $run->{operations} / $run->{seconds};
-			report(
-				'  %-6s' . '%11.2f' x 3 . '%11d' x 4,
-				$side->{name}, $rates[-1], @$run{qw(p50 p99)},
-				(map { $_ / $run->{operations} } @$run{qw(cpu written)}),
-				@$run{qw(memory elections)});
-		}
-		push @ratios, $rates[1] / $rates[0];
-	}
-	@ratios = sort { $a <=> $b } @ratios;
-	report("  store / etcd: median %.2f, from %.2f to %.2f\n", @ratios[ $#ratios / 2, 0, -1 ]);
+	report('%-5s filled in %.1f s with values of %d bytes, %d elections: %s',
+		@$run{qw(name seconds bytes elections)}, "@arguments");
 	return;
 }
 
-sub start_with_pods
+# A server that has run for a while recycles WAL files instead of creating them.
+sub create_wal_files
+{
+	my $switches = 'SELECT txid_current(); SELECT pg_switch_wal();' x ($ENV{WAL_FILES} // 48);
+
+	for my $node (map { @{ $_->{nodes} } } @systems)
+	{
+		$node->safe_psql('postgres', ($node->name =~ /standby/x ? '' : $switches) . 'CHECKPOINT');
+	}
+	return;
+}
+
+# Measure the systems in alternating rounds.  Report every run, and return the medians and ratios.
+sub compare
+{
+	my ($title, @arguments) = @_;
+	my (%runs, @ratios);
+
+	table($title);
+	for my $system ((@systems) x $rounds)
+	{
+		push @{ $runs{ $system->{name} } }, my $run = load($system, @arguments);
+		table(undef, $run);
+	}
+	for my $other (grep { $_ ne 'store' } sort keys %runs)
+	{
+		my @all = map { $runs{store}[$_]{rate} / $runs{$other}[$_]{rate} } 0 .. $rounds - 1;
+
+		push @ratios, sprintf '  store / %s: median %.2f, from %.2f to %.2f',
+		  $other, median(@all), min(@all), max(@all);
+	}
+	return {
+		title => $title,
+		ratios => \@ratios,
+		summaries => [ map { summarize(@{ $runs{ $_->{name} } }) } @systems ]
+	};
+}
+
+# The page sizes of kubectl, and of an API server's watch cache.
+sub compare_lists
 {
 	my ($count) = @_;
-	my $etcd = start_etcd();
-	my ($filled) = map { load($_, "-count=$count", qw(-clients=2 fill)) } $etcd, $store;
 
-	report("%d Pods of %d bytes\n", $count, $filled->{bytes});
-	compare($etcd, 'Paginated list during writes', "-count=$count", 'list');
-	return $etcd;
+	return map { compare("List during writes, pages of $_", "-count=$count", "-limit=$_", 'list') }
+	  500, 10_000;
+}
+
+sub report_summary
+{
+	my (@workloads) = @_;
+
+	report("\nSUMMARY: medians of %d rounds", $rounds);
+	for my $workload (@workloads)
+	{
+		table($workload->{title}, @{ $workload->{summaries} });
+		report('%s', $_) for @{ $workload->{ratios} };
+	}
+	report('');
+	return;
 }
 
 sub kubernetes
 {
 	my $count = $ENV{OBJECTS} // 20_000;
-	my $etcd = start_with_pods($count);
-	my @leases = qw(-kind=leases -count=5000);
+	my @leases = ('-kind=leases', '-count=' . int($count / 4));
 
-	# A server that has run for a while recycles WAL files instead of creating them.
-	$cluster->sql_everywhere('SELECT txid_current(); SELECT pg_switch_wal();' x 100 . 'CHECKPOINT');
-	load($_, @leases, 'fill') for $etcd, $store;
-	compare($etcd, "Pod updates, $_ clients", "-count=$count", "-clients=$_", 'update')
-	  for 1, 8, 64;
-	compare($etcd, 'Lease updates, 64 clients', @leases, 'update');
-	compare($etcd, 'Linearizable Pod reads, 64 clients', "-count=$count", 'read');
+	fill($_, "-count=$count") for @systems;
+	fill($_, @leases) for @systems;
+	create_wal_files();
+	my @lists = compare_lists($count);
+	my @requests = (
+		compare('Pod updates, 1 client', "-count=$count", qw(-clients=1 update)),
+		compare('Pod updates, 8 clients', "-count=$count", qw(-clients=8 update)),
+		compare('Pod updates, 64 clients', "-count=$count", 'update'),
+		compare('Lease updates, 64 clients', @leases, 'update'),
+		compare('Pod reads, 64 clients', "-count=$count", 'read'));
+
+	report_summary(@requests, @lists);
+	plot(@requests);
+	return;
+}
+
+sub transaction
+{
+	my $interval = 6 * ($ENV{MINUTES} // 10);
+	my @leases = qw(-kind=leases -count=128);
+	my @sessions =
+	  map { $_->background_psql('postgres', timeout => $ENV{TEST_TIME_LIMIT}) } $cluster->nodes;
+	my $query = $ENV{QUERY} // 'SELECT 1';
+	my $run;
+
+	fill($store, @leases);
+	create_wal_files();
+	my $before = summarize(map { load($store, @leases, 'update') } 1 .. $rounds);
+
+	table("Lease updates, 64 clients, with an open transaction on each member: $query",
+		{ %$before, name => 'before' });
+	$_->query_safe("BEGIN ISOLATION LEVEL REPEATABLE READ; $query") for @sessions;
+	for my $i (1 .. 10)
+	{
+		$run = load($store, @leases, "-duration=${interval}s", 'update');
+		table(undef, { %$run, name => $i * $interval . ' s' });
+	}
+	report("\nlast interval / before: %.2f", $run->{rate} / $before->{rate});
+	report('size of store.keys, and health: %s',
+		$_->query_safe(q{SELECT pg_size_pretty(pg_total_relation_size('store.keys')), *
+			FROM store.health()})) for @sessions;
+	$_->quit for @sessions;
 	return;
 }
 
@@ -213,25 +167,111 @@ sub time_command
 
 sub snapshot
 {
-	my $count = $ENV{OBJECTS} // 200_000;
-	my $etcd = start_with_pods($count);
-	my $node = $cluster->add_server('restored', conf => $settings);
+	my ($system, $count) = @_;
+	my $file = $cluster->file("$system->{name}.snapshot");
 
-	time_command("$_->{name} save", $_->{pids}, 'etcdctl', "--endpoints=$_->{urls}[0]",
-		$cluster->tls_arguments, qw(snapshot save), "$directory/$_->{name}.snapshot")
-	  for $etcd, $store;
-	time_command('etcd restore', [], qw(etcdutl snapshot restore),
-		"$directory/etcd.snapshot", "--data-dir=$directory/restored");
-	time_command('store restore', [ postmaster($node) ], 'psql', $node->connstr('postgres'),
-		-c => "SELECT store.restore_snapshot('$directory/store.snapshot')");
-	is($node->safe_psql('postgres', 'SELECT count(*) FROM store.objects'),
-		$count, 'all Pods are restored');
+	time_command("$system->{name} save", [ processes($system) ], 'etcdctl',
+		"--endpoints=$system->{urls}[0]", $cluster->tls_arguments, qw(snapshot save), $file);
+	if ($system == $store)
+	{
+		my $node = add_store_server('restored');
+
+		time_command('store restore', [ postmaster($node) ], 'psql', $node->connstr('postgres'),
+			-c => "SELECT store.restore_snapshot('$file')");
+		is($node->safe_psql('postgres', 'SELECT count(*) FROM store.objects'),
+			$count, 'all Pods are restored');
+		$node->stop('immediate');
+		$node->clean_node;
+	}
+	else
+	{
+		time_command('etcd restore', [], qw(etcdutl snapshot restore), $file, "--data-dir=$file.d");
+	}
+	system_or_bail(qw(rm -rf), $file, "$file.d");
+	return;
+}
+
+sub join_member
+{
+	my ($system, $count) = @_;
+	my $writer = start_program(load_command($system, "-count=$count", qw(-duration=1h trickle)));
+
+	report('%-16s%6.1f s', "$system->{name} join", time_join($system));
+	ok($writer->{run}->pumpable, "no write fails while a member joins $system->{name}");
+	$writer->{run}->kill_kill;
+	return;
+}
+
+sub large
+{
+	my $count = $ENV{OBJECTS} // 200_000;
+	my %wanted = map { $_ => 1 } split q{ }, $ENV{BENCH_STEPS};
+
+	for my $system (@systems)
+	{
+		fill($system, "-count=$count");
+
+		# At full size, these also make etcd compact its log, as in a cluster that has run a while.
+		observe([], load_command($system, "-count=$count", '-operations=' . int($count / 20),
+			qw(-any-revision update)));
+		report('%-16s%6.1f s', "$system->{name} crash", time_crash($system)) if $wanted{crash};
+	}
+	$rounds = $ENV{ROUNDS} // 3;
+	report_summary(compare_lists($count)) if $wanted{list};
+	snapshot($_, $count) for $wanted{snapshot} ? @systems : ();
+	join_member($_, $count) for $wanted{join} ? @systems : ();
+	return;
+}
+
+# Grow the store to a number of Pods, and return its figures by title.
+sub grow
+{
+	my ($from, $count, $pages) = @_;
+	my ($node) = $cluster->nodes;
+
+	fill($store, "-first=$from", "-count=$count");
+
+	# Otherwise the fill's deferred work would run during the measurements.
+	$node->safe_psql('postgres', 'VACUUM (ANALYZE) store.keys; CHECKPOINT');
+	my @updates = map { load($store, "-count=$count", qw(-any-revision update)) } 1 .. $rounds;
+	my $update = summarize(@updates);
+	my $list = load($store, "-count=$count", "-pages=$pages", 'list');
+	my ($keys, $database, $wal) = split /[|]/x, $node->safe_psql('postgres', <<'SQL');
+SELECT pg_total_relation_size('store.keys'), pg_database_size('postgres'), sum(size)
+FROM pg_ls_waldir()
+SQL
+
+	return {
+		'update: per second' => $update->{rate},
+		'update: p99 ms' => $update->{p99},
+		'update: CPU us' => $update->{cpu},
+		'update: disk bytes' => $update->{written},
+		'page: first, with count, ms' => $list->{first},
+		'page: later ones, mean ms' => $list->{later},
+		'private MB: all processes' => $list->{private},
+		'private MB: largest process' => max(map { $_->{memory} } @updates, $list),
+		'disk MB: store.keys' => $keys / 2**20,
+		'disk MB: database' => $database / 2**20,
+		'disk MB: WAL' => $wal / 2**20
+	};
+}
+
+sub scale
+{
+	my $count = $ENV{OBJECTS} // 2_000_000;
+	my $tenth = int($count / 10);
+	my ($small, $large) = map { grow(@$_, int($tenth / 500)) } [ 0, $tenth ], [ $tenth, $count ];
+
+	report("\n%-28s%12d%12d%8s", 'Pods on one member', $tenth, $count, 'ratio');
+	report('%-28s%12.1f%12.1f%8.2f', $_, $small->{$_}, $large->{$_},
+		$large->{$_} / ($small->{$_} || 'NaN'))
+	  for sort keys %$small;
 	return;
 }
 
 sub leases
 {
-	my $through_follower = { %$store, urls => [ $cluster->url($follower) ] };
+	my $through_follower = { %$store, urls => [ $store->{urls}[0] ] };
 	my ($kept, $granted) = map { $ENV{OBJECTS} // $_ } 20_000, 100_000;
 	my $run = load($through_follower, "-count=$kept", qw(-ttl=15 -duration=2m keepalive));
 
@@ -259,13 +299,24 @@ sub deletion
 	return;
 }
 
+# The function, the number of members, and the systems to compare with.
 my %cases = (
-	kubernetes => \&kubernetes,
-	snapshot => \&snapshot,
-	leases => \&leases,
-	delete => \&deletion);
+	kubernetes => [ \&kubernetes, 3, qw(etcd kine) ],
+	transaction => [ \&transaction, 3 ],
+	large => [ \&large, 3, 'etcd' ],
+	scale => [ \&scale, 1 ],
+	leases => [ \&leases, 3 ],
+	delete => [ \&deletion, 3 ]);
+my ($case, @setup) = @{ $cases{ $ENV{BENCH_CASE} } // croak "unknown case $ENV{BENCH_CASE}" };
 
-($cases{ $ENV{BENCH_CASE} } // croak "unknown case $ENV{BENCH_CASE}")->();
-is($follower->safe_psql('postgres', 'SELECT count(*) FROM store.verify() WHERE agrees'),
-	3, 'all members agree');
+($cluster, @systems) = start_systems(@setup);
+$store = $systems[-1];
+$case->();
+
+my @nodes = @{ $store->{nodes} };
+is($nodes[0]->safe_psql('postgres', 'SELECT count(*) FROM store.verify() WHERE agrees'),
+	scalar @nodes, 'all members agree')
+  if @nodes > 1;
+isnt($nodes[0]->safe_psql('postgres', 'SELECT status FROM store.health()'),
+	'CRITICAL', 'the store still serves');
 done_testing();
