@@ -15,13 +15,10 @@
 #include "api/api.h"
 #include "etcd_api/methods.h"
 
-#ifdef __GLIBC__
-#include <malloc.h>
-#endif
-
 #include "access/xact.h"
 #include "catalog/pg_type.h"
 #include "common/compat.h"
+#include "common/freed_memory.h"
 #include "funcapi.h"
 #include "miscadmin.h"
 #include "port/pg_bswap.h"
@@ -40,8 +37,6 @@ STORE_FUNCTION(store_etcd_calls);
 #define IS_ERROR		'\xFF'
 #define IS_PART			'\xFD'
 #define PART_HEAD		(1 + sizeof(uint32))
-
-#define KEPT_MEMORY		(16 * 1024 * 1024)
 
 /* Commands that are submitted together, for each may replace a large value, and their bytes. */
 #define MAX_TOGETHER	100
@@ -268,25 +263,6 @@ call_arguments(FunctionCallInfo fcinfo, int *n)
 }
 
 /*
- * Keep memory that long answers took for the next ones.  glibc gives it back to the kernel, and
- * to get it again takes as long as all the rest.
- */
-static void
-keep_memory(void)
-{
-#ifdef __GLIBC__
-	static bool done = false;
-
-	if (!done)
-	{
-		mallopt(M_MMAP_THRESHOLD, KEPT_MEMORY);
-		mallopt(M_TRIM_THRESHOLD, KEPT_MEMORY);
-	}
-	done = true;
-#endif
-}
-
-/*
  * Carry out calls.  One alone needs no subtransaction: its ERROR is the statement's.  So its
  * answer can be made while it is sent.
  */
@@ -371,7 +347,7 @@ store_etcd_calls(PG_FUNCTION_ARGS)
 	{
 		context = SRF_FIRSTCALL_INIT();
 		caller = MemoryContextSwitchTo(context->multi_call_memory_ctx);
-		keep_memory();
+		keep_freed_memory();
 		rows = context->user_fctx = palloc0(sizeof(Rows));
 		rows->calls = call_arguments(fcinfo, &rows->n);
 		expression = ((ReturnSetInfo *) fcinfo->resultinfo)->econtext;

@@ -9,6 +9,7 @@
  */
 #include "workers/worker_start.h"
 
+#include "common/freed_memory.h"
 #include "common/release.h"
 #include "miscadmin.h"
 #include "pgstat.h"
@@ -77,6 +78,7 @@ void
 worker_start(WorkerKind kind, const char *synchronous_commit)
 {
 	worker_connect(kind, synchronous_commit);
+	keep_freed_memory();
 	wait_for_extension(kind);
 	pgstat_report_activity(STATE_IDLE, NULL);
 }
