@@ -4,8 +4,9 @@
  *	  Sessions of other members, and what they say.
  *
  * store_internal.raft_stream() hands the session's socket to the raft worker, which then
- * reads messages there (peer_receiver.c).  What cannot be handed over, such as an
- * encrypted connection, has store_internal.raft_receive() for each message.
+ * reads messages there (peer_receiver.c).  An encrypted connection cannot be handed over, so
+ * its session reads the same stream and queues the messages.  store_internal.raft_receive()
+ * takes a single message.
  *
  * What is refused is counted by reason (store.stat_refused), and mentioned in
  * the server log now and then: who floods us with it must not fill the disk.
@@ -20,9 +21,10 @@
 
 #include "access/detoast.h"
 #include "access/xact.h"
+#include "common/clock.h"
 #include "common/compat.h"
+#include "common/freed_memory.h"
 #include "transport/socket_passing.h"
-#include "ipc/member_sessions.h"
 #include "ipc/raft_queue.h"
 #include "replication/message_check.h"
 #include "miscadmin.h"
@@ -34,12 +36,17 @@
 #include "storage/latch.h"
 #include "utils/backend_status.h"
 #include "utils/guc.h"
+#include "utils/memutils.h"
 #include "utils/portal.h"
 #include "utils/wait_event.h"
 
 /* All we want is the socket; a Port looks the same without Kerberos' headers. */
 #undef ENABLE_GSS
-#include "libpq/libpq-be.h"
+#include "libpq/libpq.h"
+#include "libpq/pqformat.h"
+
+/* How long a relayed stream may outlast the privileges of its role. */
+#define RECHECK_MS	1000
 
 STORE_FUNCTION(store_raft_receive);
 STORE_FUNCTION(store_raft_stream);
@@ -121,6 +128,100 @@ is_encrypted(void)
 	return MyBEEntry->st_ssl || (MyBEEntry->st_gss && MyBEEntry->st_gssstatus->gss_enc);
 }
 
+/* Wait for the next packet and return its type.  A blocking read would ignore most interrupts. */
+static int
+await_packet(void)
+{
+	for (;;)
+	{
+		unsigned char type;
+		WaitEvent	event;
+		int			n;
+
+		CHECK_FOR_INTERRUPTS();
+		pq_startmsgread();
+		n = pq_getbyte_if_available(&type);
+		if (n != 0)
+			return n == EOF ? EOF : type;
+		pq_endmsgread();
+		ModifyWaitEvent(FeBeWaitSet, FeBeWaitSetSocketPos, WL_SOCKET_READABLE, NULL);
+		(void) WaitEventSetWait(FeBeWaitSet, -1, &event, 1, WAIT_EVENT_CLIENT_READ);
+		if (event.events & WL_POSTMASTER_DEATH)
+			return EOF;
+		ResetLatch(MyLatch);
+	}
+}
+
+/* Read the next CopyData packet, or end the session.  Returns NULL if it is too long. */
+static char *
+read_packet(Size *length, Refusal *refusal)
+{
+	uint32		header;
+	char	   *data;
+
+	if (await_packet() != 'd' || pq_getbytes((char *) &header, sizeof(header)) == EOF)
+		proc_exit(0);
+	*length = (uint32) (pg_ntoh32(header) - sizeof(header));
+	if (!message_check_length(*length, refusal))
+		return NULL;
+	data = palloc(*length);
+	if (pq_getbytes(data, *length) == EOF)
+		proc_exit(0);
+	pq_endmsgread();
+	return data;
+}
+
+static void
+send_packet(char type, const void *data, Size length)
+{
+	if (pq_putmessage(type, data, length) != 0 || pq_flush() != 0)
+		proc_exit(0);
+}
+
+/* Queue the messages of a stream until one is refused.  Called outside any transaction. */
+static void
+relay_stream(Refusal *refusal)
+{
+	MemoryContext context = AllocSetContextCreate(PortalContext, "store peer message",
+												  ALLOCSET_DEFAULT_SIZES);
+	static const char no_columns[3] = {0};
+	uint64		checked_ms = monotonic_ms();
+	uint32		n_taken = 0;
+	Size		length;
+	char	   *data;
+
+	keep_freed_memory();
+	send_packet('W', no_columns, sizeof(no_columns));
+	MemoryContextSwitchTo(context);
+	while ((data = read_packet(&length, refusal)) != NULL)
+	{
+		if (monotonic_ms() - checked_ms >= RECHECK_MS)
+		{
+			SetCurrentStatementStartTimestamp();
+			StartTransactionCommand();
+			policy_check_peer();
+			CommitTransactionCommand();
+			MemoryContextSwitchTo(context);
+			checked_ms = monotonic_ms();
+		}
+		if (length == 1)
+		{
+			/* The sender asks how many messages have arrived. */
+			n_taken = pg_hton32(n_taken);
+			send_packet('d', &n_taken, sizeof(n_taken));
+			n_taken = 0;
+		}
+		else if (message_check(data, &length, store_peer_member, refusal))
+		{
+			(void) raft_queue_put(QUEUED_MESSAGE, NULL, data, length);
+			n_taken++;
+		}
+		else
+			return;
+		MemoryContextReset(context);
+	}
+}
+
 /*
  * Give the socket away.  The session stays to be seen and ended like any other,
  * without a transaction that would hold up VACUUM, and tells its client only
@@ -145,16 +246,20 @@ store_raft_stream(PG_FUNCTION_ARGS)
 				 errdetail("It is in a transaction."),
 				 errhint("Send each message by store_internal.raft_receive().")));
 
-	/* A normal return tells the peer to send each message as a parameter of raft_receive(). */
-	if (is_encrypted() || !WaitEventSetCanReportClosed())
-	{
-		member_session_hide_parameters();
-		PG_RETURN_VOID();
-	}
-
 	ForgetPortalSnapshots();
 	CommitTransactionCommand();
 	ExitOnAnyError = true;
+	if (is_encrypted() || !WaitEventSetCanReportClosed())
+	{
+		Refusal		refusal;
+
+		relay_stream(&refusal);
+
+		/* The sender acts on the SQLSTATE of an ERROR, but not of a FATAL. */
+		StartTransactionCommand();
+		ExitOnAnyError = false;
+		refuse_message(&refusal);
+	}
 	on_proc_exit(hang_up, (Datum) 0);
 	if (!socket_passing_send(MyProcPort->sock, store_peer_member))
 		ereport(FATAL, (errmsg("could not hand a socket to the raft worker: %m")));

@@ -96,12 +96,6 @@ apply_settings(const Setting *settings, int count, GucSource source)
 									 BOOTSTRAP_SUPERUSERID, GUC_ACTION_SET, true, LOG, false);
 }
 
-void
-member_session_hide_parameters(void)
-{
-	apply_settings(no_parameter_logging, lengthof(no_parameter_logging), PGC_S_OVERRIDE);
-}
-
 /*
  * Configure an internal session before its first statement.  The client cannot do this with
  * connection options: it does not know the server's version, and need not be a superuser.
@@ -121,7 +115,7 @@ configure_session(Port *port, int status)
 
 	/* The name alone must not let an ordinary user evade logging. */
 	if (is_of_endpoint(name) && has_bypassrls_privilege(get_role_oid(port->user_name, true)))
-		member_session_hide_parameters();
+		apply_settings(no_parameter_logging, lengthof(no_parameter_logging), PGC_S_OVERRIDE);
 }
 
 void

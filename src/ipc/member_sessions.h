@@ -16,9 +16,6 @@
 /* Install the hook that shields these sessions from server-wide timeouts and defaults. */
 extern void member_sessions_init(void);
 
-/* Keep the parameters of this session's later statements out of the server log. */
-extern void member_session_hide_parameters(void);
-
 /* Has a shutdown been requested?  A smart shutdown does not signal background workers. */
 extern bool server_is_stopping(void);
 

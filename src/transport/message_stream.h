@@ -3,9 +3,8 @@
  * message_stream.h
  *	  How messages are put on a connection of libpq.
  *
- * There are two ways.  Where the session can be handed to the raft worker of the
- * peer (store_internal.raft_stream(), peer_receiver.h), it becomes a stream, and a message is a
- * piece of it.  Where not, because the connection is encrypted, it is in pipeline
+ * store_internal.raft_stream() turns the session into a COPY stream, and a message is a piece
+ * of it.  Release 0.1 refuses that on an encrypted connection.  The session is then in pipeline
  * mode, and a message is one execution of a prepared statement.
  *
  * The connection is non-blocking, and stays the caller's.  What is sent here is on
