@@ -49,6 +49,9 @@ static const int max_shared[N_SHARINGS] = {
 	[SHARES_SNAPSHOT] = 256
 };
 
+/* Calls gather behind those of their class for at most this long; see may_go(). */
+#define GATHER_MS			50
+
 /* What may wait in a line before session_pool_is_full(). */
 #define MAX_WAITING			50000
 #define MAX_WAITING_BYTES	(64 * 1024 * 1024)
@@ -95,6 +98,7 @@ typedef struct Session
 	int			n_syncs;		/* that the member has not answered */
 	Query	   *query;			/* under way, the first that has no answer */
 	int			n_calls;		/* that were asked together with it */
+	int64_t		asked_at;
 } Session;
 
 typedef struct Line
@@ -540,6 +544,7 @@ session_ask(Session *session, Query *queries, int n_queries)
 
 	session->query = queries;
 	session->n_calls = n_queries;
+	session->asked_at = loop_now();
 	if (queries->statement != STATEMENT_CALLS)
 	{
 		session_send(session, queries->statement, queries->n_parameters, queries->parameters,
@@ -597,9 +602,9 @@ take_queries(SessionPool *pool, Queue *queue, int max, int *n_taken)
  * Say whether the first call of a queue may have an idle session.
  *
  * No class may starve another: it gets a second session only if that leaves one for each class
- * that has none, and the last session is for calls that never wait.  Short reads wait until
- * there are as many as are under way: so they share sessions, and questions to the other
- * members, and few wait for a slow one.
+ * that has none, and the last session is for calls that never wait.  Calls that can share a
+ * statement wait until there are as many as are under way, unless those are slow.  They then
+ * also share the messages to other members.
  */
 static bool
 may_go(const SessionPool *pool, Sharing sharing)
@@ -608,6 +613,7 @@ may_go(const SessionPool *pool, Sharing sharing)
 	int			n_ready = 0;
 	int			n_idle = 0;
 	int			n_unserved = 0;
+	int64_t		gather_until = 0;
 
 	for (int i = 0; i < pool->size; i++)
 	{
@@ -617,13 +623,18 @@ may_go(const SessionPool *pool, Sharing sharing)
 		n_idle += session->state == SESSION_READY && session->query == NULL;
 		if (session->query != NULL)
 			n_calls[session->query->sharing] += session->n_calls;
+		if (session->query != NULL && session->query->sharing == sharing &&
+			session->asked_at + GATHER_MS > gather_until)
+			gather_until = session->asked_at + GATHER_MS;
 	}
 	if (n_calls[sharing] == 0)
 		return n_idle > 1 || n_ready == 1 || sharing == SHARES_SNAPSHOT || !pool->is_mixed;
 	for (int i = 0; i < N_SHARINGS && pool->is_mixed; i++)
 		n_unserved += n_calls[i] == 0 && i != SHARES_LEADER;	/* that has its own pool */
+	if (gather_until > loop_now())
+		loop_wake_at(gather_until);
 	return n_idle > n_unserved &&
-		(sharing == SHARES_COMMIT || max_shared[sharing] == 1 ||
+		(gather_until <= loop_now() || max_shared[sharing] == 1 ||
 		 pool->queues[sharing].length >= n_calls[sharing]);
 }
 

@@ -24,8 +24,8 @@ static struct
 	uint64		committed_ms;	/* 0: not yet */
 	uint64		took_ms;		/* the batch before, until it was committed */
 	uint32		n_writes;
-	uint32		n_before;		/* of the batch before */
-	bool		was_near;		/* it followed that one closely */
+	uint32		n_clients;		/* those, and the writes that waited for its commit */
+	bool		was_near;		/* it followed the batch before closely */
 }			batch;
 
 /* When the apply worker was last woken, and whether it was not, since then. */
@@ -42,7 +42,10 @@ group_commit_note(uint64 now_ms, uint64 term, uint64 commit_index)
 		batch.proposed_ms = now_ms;
 	}
 	if (batch.committed_ms == 0 && batch.last_index <= commit_index)
+	{
 		batch.committed_ms = now_ms;
+		batch.n_clients = batch.n_writes + proposals.n_waiting;
+	}
 }
 
 static bool
@@ -52,19 +55,12 @@ is_full(void)
 		proposals.bytes_waiting >= GROUP_COMMIT_BYTES;
 }
 
-/* Return the usual size of a batch.  A single large one says little. */
-static uint32
-usual_size(void)
-{
-	return Min(batch.n_writes, batch.n_before);
-}
-
 static uint64
 wait_until(void)
 {
 	uint64		took_ms = batch.committed_ms - batch.proposed_ms;
 
-	return batch.committed_ms + Min(took_ms / 2 + 1, GROUP_COMMIT_WAIT_MS);
+	return batch.committed_ms + Min(took_ms + 1, GROUP_COMMIT_WAIT_MS);
 }
 
 bool
@@ -75,7 +71,7 @@ group_commit_is_due(uint64 now_ms)
 	if (is_full())
 		return true;
 	return batch.committed_ms != 0 &&
-		(proposals.n_waiting >= usual_size() || now_ms >= wait_until());
+		(proposals.n_waiting >= batch.n_clients || now_ms >= wait_until());
 }
 
 void
@@ -85,7 +81,6 @@ group_commit_proposed(uint64 now_ms, uint32 n, uint64 last_index)
 		now_ms < batch.committed_ms + GROUP_COMMIT_NEAR_MS;
 	if (batch.committed_ms != 0)
 		batch.took_ms = batch.committed_ms - batch.proposed_ms;
-	batch.n_before = batch.n_writes;
 	batch.n_writes = n;
 	batch.last_index = last_index;
 	batch.proposed_ms = now_ms;
@@ -128,8 +123,8 @@ group_commit_wants(uint64 now_ms)
 
 	if (batch.committed_ms == 0)
 		return GROUP_COMMIT_WRITES - Min(n, GROUP_COMMIT_WRITES - 1);
-	if (now_ms < wait_until() && n + 1 < usual_size())
-		return usual_size() - n;
+	if (now_ms < wait_until() && n + 1 < batch.n_clients)
+		return batch.n_clients - n;
 	return 0;
 }
 

@@ -6,8 +6,8 @@
  * A batch costs each member a flush, a message and an answer, however much is
  * in it.  So what arrives while a batch is on its way gathers, and is the next
  * batch once that one is committed.  The clients whose writes have just been
- * committed are about to come back.  So a batch that is smaller than those
- * before it waits for them: about half as long as the last batch took to
+ * committed are about to come back.  So the next batch
+ * waits for as many more writes: about as long as the last batch took to
  * commit, and never longer than GROUP_COMMIT_WAIT_MS.  A lone client never waits,
  * and the more clients there are, the larger the batches.  What fills
  * a batch is not held back.
@@ -18,7 +18,7 @@
  *
  * In the same way, as long as writes follow one another closely, what is
  * committed is told to the followers with the next batch, and not by a message
- * of its own; see send_queue_pump().
+ * of its own, unless one of their writers waits for it; see send_queue_pump().
  *
  *-------------------------------------------------------------------------
  */

@@ -10,6 +10,7 @@
 #include "replication/send_queue.h"
 
 #include "common/clock.h"
+#include "protocol/command.h"
 #include "replication/configuration.h"
 #include "replication/group_commit.h"
 #include "replication/log_cache.h"
@@ -32,6 +33,8 @@ typedef struct MemberQueue
 	bool		dropped;		/* since the core was last told */
 	uint64		sent_term;		/* of the last APPEND sent, and its round; 0: */
 	uint64		sent_round;		/* none since the connection was last up */
+	uint64		sent_commit;	/* the commit index that it carried */
+	uint64		forwarded;		/* end of the last batch with a write of this member */
 	uint64		held_ms;		/* since when what is here waits; 0: it does not */
 	uint32		head;			/* oldest message */
 	uint32		count;
@@ -257,6 +260,7 @@ send_chunk(const struct raft *node, MemberQueue *queue, struct raft_message *mes
 	{
 		queue->sent_term = message->term;
 		queue->sent_round = message->context;
+		queue->sent_commit = message->commit;
 	}
 	return whole;
 }
@@ -268,7 +272,22 @@ is_stale(const struct raft_message *message, uint64 term, bool leader)
 	return message->type == RAFT_MSG_APPEND && (!leader || message->term != term);
 }
 
-/* Tell whether an APPEND says nothing but what is committed, and needs no answer. */
+void
+send_queue_note_origins(const LogEntry *entries, uint32 n, uint64 last_index)
+{
+	for (uint32 i = 0; i < n; i++)
+	{
+		RequestId	request;
+		MemberQueue *queue;
+
+		if (command_request(entries[i].data, entries[i].length, &request) &&
+			request.origin != 0 && request.origin != this_node.id &&
+			(queue = find_queue(request.origin)) != NULL)
+			queue->forwarded = last_index;
+	}
+}
+
+/* Tell whether an APPEND only has a commit index, for which no writer on that member waits. */
 static bool
 is_notice(const MemberQueue *queue)
 {
@@ -276,7 +295,7 @@ is_notice(const MemberQueue *queue)
 
 	return queue->count == 1 && message->type == RAFT_MSG_APPEND &&
 		message->n_entries == 0 && message->term == queue->sent_term &&
-		message->context == queue->sent_round;
+		message->context == queue->sent_round && queue->forwarded <= queue->sent_commit;
 }
 
 static void

@@ -46,4 +46,7 @@ extern void send_queue_clear(uint64 peer);
 /* Return the next member to which something was dropped since the last call, or 0. */
 extern uint64 send_queue_next_dropped(void);
 
+/* Note which members forwarded the writes of a batch: they learn of its commit at once. */
+extern void send_queue_note_origins(const LogEntry *entries, uint32 n, uint64 last_index);
+
 #endif							/* STORE_SEND_QUEUE_H */

@@ -401,6 +401,7 @@ propose_writes(void)
 			proposals_refused(n);
 		else
 		{
+			send_queue_note_origins(worker.batch, n, worker.update.append_last);
 			proposals_proposed(n, term);
 			group_commit_proposed(worker.now_ms, n, worker.update.append_last);
 		}
