@@ -36,6 +36,20 @@ CREATE TABLE store_internal.new_privileges
 );
 
 ------------------------------------------------------------------------------
+-- A value that fits its row in store.keys is copied to the history as it is,
+-- instead of being compressed again or moved to the TOAST table.
+------------------------------------------------------------------------------
+
+DO $$
+BEGIN
+	FOR i IN 0 .. 7 LOOP
+		EXECUTE pg_catalog.format('ALTER TABLE store.key_events_%s SET (toast_tuple_target = 4200)',
+								  i);
+	END LOOP;
+END
+$$;
+
+------------------------------------------------------------------------------
 -- Replicated records that are neither resources nor keys.  They include
 -- password verifiers, so row security hides them even from pg_read_all_data.
 ------------------------------------------------------------------------------
