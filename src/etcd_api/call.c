@@ -56,6 +56,18 @@ etcd_open_reader(Snapshot snapshot, AppliedPosition *position)
 	return key_store_open(snapshot, Max(position->key_revision, 1), position->key_floor);
 }
 
+KeyStore *
+etcd_peek(EtcdView *view)
+{
+	if (view->keys == NULL)
+	{
+		api_check_serving();
+		view->snapshot = RegisterSnapshot(GetLatestSnapshot());
+		view->keys = key_store_open(view->snapshot, 0, 0);
+	}
+	return view->keys;
+}
+
 void
 etcd_close_view(EtcdView *view)
 {
@@ -70,7 +82,8 @@ etcd_close_view(EtcdView *view)
 KeyStore *
 etcd_open_view(EtcdView *view, bool linearizable)
 {
-	if (view->keys != NULL && (view->is_linearizable || !linearizable))
+	if (view->keys != NULL && key_store_revision(view->keys) != 0 &&
+		(view->is_linearizable || !linearizable))
 		return view->keys;
 	etcd_close_view(view);
 	if (linearizable)

@@ -96,6 +96,9 @@ typedef const EtcdError *EtcdExecute (EtcdCall *call, StringInfo buf);
 extern KeyStore *etcd_open_view(EtcdView *view, bool linearizable);
 extern void etcd_close_view(EtcdView *view);
 
+/* Open the local keys for comparisons only.  This saves looking up their revision, which is 0. */
+extern KeyStore *etcd_peek(EtcdView *view);
+
 /* Build an answer, in one step or in place. */
 extern Datum etcd_make_answer(const EtcdError *error, int64 revision, Bytes message);
 extern void etcd_begin_answer(StringInfo buf, EtcdCode code);

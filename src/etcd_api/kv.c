@@ -61,7 +61,7 @@ has_become_read(EtcdView *view, KeyTxn *txn)
 	if (txn->n_compares == 0 ||
 		!(txn_branch_only_reads(txn, true) || txn_branch_only_reads(txn, false)))
 		return false;
-	return key_txn_only_reads(etcd_open_view(view, false), txn) &&
+	return key_txn_only_reads(etcd_peek(view), txn) &&
 		key_txn_only_reads(etcd_open_view(view, true), txn);
 }
 
