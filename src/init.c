@@ -27,6 +27,7 @@
 #include "miscadmin.h"
 #include "storage/tid_cache.h"
 #include "ipc/range_counts.h"
+#include "ipc/recent_changes.h"
 #include "ipc/read_index.h"
 #include "ipc/request.h"
 #include "cluster/reserved_connections.h"
@@ -55,7 +56,8 @@ static const SharedMemory *const memory[] = {
 	&answer_data_memory, &read_index_memory, &applied_digests_memory, &watchers_memory,
 	&listeners_memory, &copy_memory, &end_session_memory, &incarnation_memory,
 	&reserved_connections_memory, &resolver_memory, &tid_cache_memory, &range_counts_memory,
-	&lease_clock_memory, &lease_sightings_memory, &token_secret_memory, &endpoint_memory
+	&lease_clock_memory, &lease_sightings_memory, &token_secret_memory, &endpoint_memory,
+	&recent_changes_memory
 };
 
 static Size

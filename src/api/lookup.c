@@ -19,14 +19,13 @@
 #include "api/lookup.h"
 
 #include "access/genam.h"
-#include "access/heapam.h"
 #include "access/table.h"
 #include "access/tableam.h"
 #include "common/compat.h"
 #include "executor/tuptable.h"
 #include "miscadmin.h"
 #include "storage/tid_cache.h"
-#include "storage/bufmgr.h"
+#include "storage/row_lookup.h"
 #include "storage/state_machine.h"
 #include "storage/table_writer.h"
 #include "utils/acl.h"
@@ -103,59 +102,25 @@ end_scan(IndexScanDesc scan, TupleTableSlot *slot)
 }
 
 /*
- * Tell whether the table has this block.  It shrinks only under a lock that keeps us out, and
- * then the known size is forgotten.
- */
-static bool
-has_block(Relation rel, BlockNumber block)
-{
-	BlockNumber n_blocks = RelationGetSmgr(rel)->smgr_cached_nblocks[MAIN_FORKNUM];
-
-	if (n_blocks == InvalidBlockNumber || block >= n_blocks)
-		n_blocks = RelationGetNumberOfBlocks(rel);
-	return block < n_blocks;
-}
-
-static bool
-row_has_key(Relation rel, HeapTuple row, const ResourceKey *key)
-{
-	Datum		values[N_KEYS];
-	bool		isnull[N_KEYS];
-
-	for (int i = 0; i < N_KEYS; i++)
-		values[i] = heap_getattr(row, i + 1, RelationGetDescr(rel), &isnull[i]);
-	return tid_cache_is_row(key, values, isnull);
-}
-
-/*
  * Find the object if its row is where it was.  That spares most reads the index: of the memory
  * that a lookup touches it has the most.
  */
 static bool
 find_by_place(Relation rel, const ResourceKey *key, uint64 hash, Datum *object)
 {
+	TupleTableSlot *slot = table_slot_create(rel, NULL);
 	ItemPointerData place;
-	HeapTupleData row;
-	Buffer		buffer;
-	bool		found;
+	bool		found = tid_cache_get(hash, &place) &&
+		row_fetch(rel, place, GetActiveSnapshot(), false, slot);
 
-	if (!tid_cache_get(hash, &place) || rel->rd_tableam != GetHeapamTableAmRoutine() ||
-		!has_block(rel, ItemPointerGetBlockNumber(&place)))
-		return false;
-
-	buffer = ReadBuffer(rel, ItemPointerGetBlockNumber(&place));
-	LockBuffer(buffer, BUFFER_LOCK_SHARE);
-	found = heap_hot_search_buffer(&place, rel, buffer, GetActiveSnapshot(), &row, NULL, true);
-	LockBuffer(buffer, BUFFER_LOCK_UNLOCK);
-	found = found && row_has_key(rel, &row, key);
 	if (found)
 	{
-		bool		isnull;
-
-		*object = datumCopy(heap_getattr(&row, OBJECT_COLUMN, RelationGetDescr(rel), &isnull),
-							false, -1);
+		slot_getsomeattrs(slot, OBJECT_COLUMN);
+		found = tid_cache_is_row(key, slot->tts_values, slot->tts_isnull);
 	}
-	ReleaseBuffer(buffer);
+	if (found)
+		*object = datumCopy(slot->tts_values[OBJECT_COLUMN - 1], false, -1);
+	ExecDropSingleTupleTableSlot(slot);
 	return found;
 }
 
@@ -164,17 +129,13 @@ find_by_index(Relation rel, Relation index, const ResourceKey *key, uint64 hash,
 {
 	TupleTableSlot *slot = table_slot_create(rel, NULL);
 	IndexScanDesc scan = begin_scan(rel, index, key, N_KEYS);
-	ItemPointer tid;
-	bool		found = false;
+	ItemPointerData place;
+	bool		found = row_find(scan, slot, &place);
 
-	while (!found && (tid = index_getnext_tid(scan, ForwardScanDirection)) != NULL)
+	if (found)
 	{
-		ItemPointerData place = *tid;	/* the scan moves on to the version we see */
 		bool		isnull;
 
-		found = index_fetch_heap(scan, slot);
-		if (!found)
-			continue;
 		*object = datumCopy(slot_getattr(slot, OBJECT_COLUMN, &isnull), false, -1);
 		tid_cache_put(hash, place);
 	}

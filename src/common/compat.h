@@ -39,11 +39,6 @@ typedef bool TU_UpdateIndexes;
 
 #define TU_None			false
 #define UPDATE_ONLY_SUMMARIZING(update_indexes)	false
-#define ExecInsertIndexTuples(info, slot, estate, update, no_error, conflict, \
-							  arbiters, only_summarizing) \
-	((void) (only_summarizing), \
-	 ExecInsertIndexTuples(info, slot, estate, update, no_error, conflict, \
-						   arbiters))
 #endif
 
 /* Since 16, too, an index says whether it is one of these. */

@@ -26,10 +26,12 @@
 #include "catalog/pg_type.h"
 #include "common/clock.h"
 #include "common/compat.h"
+#include "common/freed_memory.h"
 #include "etcd_api/methods.h"
 #include "executor/spi.h"
 #include "funcapi.h"
 #include "ipc/node_status.h"
+#include "ipc/recent_changes.h"
 #include "ipc/watchers.h"
 #include "storage/cluster_data.h"
 #include "storage/event_history.h"
@@ -402,6 +404,35 @@ find_start(const ChangesRequest *request, const AppliedPosition *position, Retur
 	return compacted;
 }
 
+/* Serve the change feed from memory, if that has its changes and none is compacted. */
+static bool
+return_recent(const ChangesRequest *request, ReturnSetInfo *result, int64 *last)
+{
+	List	   *changes;
+	ListCell   *lc;
+
+	if (!request->is_feed || !request->in_parts || request->ordinal > 0 ||
+		!recent_changes_read(request->after, &changes))
+		return false;
+	if (changes != NIL && ((RecentChange *) linitial(changes))->revision <=
+		(int64) pg_atomic_read_u64(&progress->floor))
+		return false;
+	*last = request->after;
+	foreach(lc, changes)
+	{
+		const RecentChange *change = lfirst(lc);
+		Datum		values[] = {
+			Int64GetDatum(change->revision), BoolGetDatum(change->deleted),
+			PointerGetDatum(change->kv), PointerGetDatum(change->previous)
+		};
+		bool		isnull[] = {false, false, false, change->previous == NULL};
+
+		tuplestore_putvalues(result->setResult, result->setDesc, values, isnull);
+		*last = change->revision;
+	}
+	return true;
+}
+
 /* Read changes.  Returns the revision up to which the answer is complete. */
 static int64
 read_changes(ChangesRequest *request, ReturnSetInfo *result)
@@ -411,6 +442,8 @@ read_changes(ChangesRequest *request, ReturnSetInfo *result)
 	int64		last;
 	int			level;
 
+	if (return_recent(request, result, &last))
+		return last;
 	statement_enter(&scope);
 
 	/* TRUNCATE ignores snapshots, so lock the segments first. */
@@ -499,6 +532,7 @@ store_etcd_changes(PG_FUNCTION_ARGS)
 	bool		isnull[4] = {false, true, true, true};
 
 	api_check_serving();
+	keep_freed_memory();
 	parse_arguments(fcinfo, &request);
 	InitMaterializedSRF(fcinfo, 0);
 	result = (ReturnSetInfo *) fcinfo->resultinfo;

@@ -20,6 +20,7 @@
 #include "executor/spi.h"
 #include "ipc/node_status.h"
 #include "ipc/range_counts.h"
+#include "ipc/recent_changes.h"
 #include "ipc/request.h"
 #include "miscadmin.h"
 #include "resource/hash.h"
@@ -28,6 +29,7 @@
 #include "storage/key_history.h"
 #include "storage/key_identity.h"
 #include "storage/lease_store.h"
+#include "storage/row_lookup.h"
 #include "storage/table_writer.h"
 #include "storage/tid_cache.h"
 #include "utils/builtins.h"
@@ -51,6 +53,7 @@ struct KeyStore
 	Snapshot	snapshot;
 	Relation	keys;
 	Relation	index;			/* its primary key */
+	TupleTableSlot *found;		/* by locate_row() */
 	int64		revision;
 	int64		floor;
 
@@ -74,6 +77,7 @@ key_store_open(Snapshot snapshot, int64 revision, int64 floor)
 	store->snapshot = snapshot;
 	store->keys = table_open_existing(table_oid("keys"), AccessShareLock);
 	store->index = index_open(table_primary_key(store->keys), AccessShareLock);
+	store->found = table_slot_create(store->keys, NULL);
 	store->revision = revision;
 	store->floor = floor;
 	return store;
@@ -88,6 +92,7 @@ key_store_open_for_writing(int64 revision, int64 floor, KeyChanged changed)
 	store->writer = table_writer_open(table_oid("keys"), RowExclusiveLock);
 	store->keys = table_open_existing(table_oid("keys"), AccessShareLock);
 	store->index = table_writer_index(store->writer, "keys_pkey");
+	store->found = table_slot_create(store->keys, NULL);
 	store->revision = revision;
 	store->floor = floor;
 	store->changed = changed;
@@ -99,6 +104,7 @@ key_store_open_for_writing(int64 revision, int64 floor, KeyChanged changed)
 void
 key_store_close(KeyStore *store)
 {
+	ExecDropSingleTupleTableSlot(store->found);
 	if (store->writer != NULL)
 		table_writer_close(store->writer);
 	else
@@ -248,6 +254,56 @@ run_scan(KeyScan *scan, IndexScanDesc rows)
 	ExecDropSingleTupleTableSlot(slot);
 }
 
+static uint64
+hash_key(Bytes key)
+{
+	return digest_bytes(0, key.data, key.length);
+}
+
+/* Find the row of a key where it was last, or else by the index; NULL if there is none. */
+static TupleTableSlot *
+locate_row(KeyStore *store, Bytes key)
+{
+	uint64		hash = hash_key(key);
+	KeyRange	range = {key, {"", 0}};
+	ItemPointerData place;
+	IndexScanDesc scan;
+	bool		isnull;
+	bool		found;
+
+	if (store->writer != NULL)
+		table_writer_flush(store->writer);
+	if (tid_cache_get(hash, &place) &&
+		row_fetch(store->keys, place, store->snapshot, store->writer != NULL, store->found) &&
+		bytes_compare(bytes_from_datum(slot_getattr(store->found, KEYS_KEY + 1, &isnull)),
+					  key) == 0)
+		return store->found;
+
+	scan = begin_range_scan(store, &range, false);
+	found = row_find(scan, store->found, &place);
+	index_endscan(scan);
+	if (!found)
+		return NULL;
+	tid_cache_put(hash, place);
+	return store->found;
+}
+
+static void
+visit_key(KeyScan *scan, Bytes key)
+{
+	TupleTableSlot *slot = locate_row(scan->store, key);
+
+	if (slot == NULL)
+		return;
+	scan->row_context = AllocSetContextCreate(CurrentMemoryContext, "store key",
+											  ALLOCSET_DEFAULT_SIZES);
+	slot_getsomeattrs(slot, KEYS_STORED);
+	scan->store->visited = slot;
+	visit_row(scan, slot->tts_values);
+	scan->store->visited = NULL;
+	MemoryContextDelete(scan->row_context);
+}
+
 static bool
 is_past(const KeyStore *store, int64 revision)
 {
@@ -312,6 +368,8 @@ key_store_scan(KeyStore *store, const KeyRange *range, int64 revision, bool with
 
 	if (is_past(store, revision))
 		scan_past(&scan, range);
+	else if (range->end.length == 0)
+		visit_key(&scan, range->key);
 	else
 		run_scan(&scan, begin_range_scan(store, range, false));
 }
@@ -512,21 +570,25 @@ key_store_scan_lease(KeyStore *store, int64 id, KeyVisitor visit, void *arg)
  * ------------------------------------------------------------------------
  */
 
+static uint64
+digest_key(const KeyValue *kv)
+{
+	int64		numbers[] = {
+		kv->create_revision, kv->mod_revision, kv->version, kv->lease, kv->key.length
+	};
+
+	return digest_bytes(digest_bytes(digest_bytes(0, numbers, sizeof(numbers)),
+									 kv->key.data, kv->key.length),
+						kv->value.data, kv->value.length);
+}
+
 uint64
 key_store_row_digest(const Datum *values, const bool *isnull)
 {
 	KeyValue	kv;
-	int64		numbers[5];
 
 	read_row(values, true, &kv);
-	numbers[0] = kv.create_revision;
-	numbers[1] = kv.mod_revision;
-	numbers[2] = kv.version;
-	numbers[3] = kv.lease;
-	numbers[4] = kv.key.length;
-	return digest_bytes(digest_bytes(digest_bytes(0, numbers, sizeof(numbers)),
-									 kv.key.data, kv.key.length),
-						kv.value.data, kv.value.length);
+	return digest_key(&kv);
 }
 
 void
@@ -579,35 +641,6 @@ key_store_has_changed(const KeyStore *store)
 	return store->ordinal > 0;
 }
 
-static uint64
-hash_key(Bytes key)
-{
-	return digest_bytes(0, key.data, key.length);
-}
-
-/* Find the row of a key where it was last, or else by the index; NULL if there is none. */
-static TupleTableSlot *
-locate_row(KeyStore *store, Bytes key)
-{
-	uint64		hash = hash_key(key);
-	Datum		datum = bytes_to_datum(key);
-	bool		isnull = false;
-	ItemPointerData place;
-	TupleTableSlot *slot;
-
-	if (tid_cache_get(hash, &place))
-	{
-		slot = table_writer_fetch(store->writer, place);
-		if (slot != NULL &&
-			bytes_compare(bytes_from_datum(slot_getattr(slot, KEYS_KEY + 1, &isnull)), key) == 0)
-			return slot;
-	}
-	slot = table_writer_find(store->writer, store->index, &datum, &isnull);
-	if (slot != NULL)
-		tid_cache_put(hash, table_writer_found_at(store->writer));
-	return slot;
-}
-
 /* Find the row of a key, or NULL; copy what it has to *before. */
 static TupleTableSlot *
 find_row(KeyStore *store, Bytes key, KeyValue *before)
@@ -643,16 +676,22 @@ key_store_takes_put(KeyStore *store, Bytes key, Size *previous_size)
 	return key_store_takes_change(store, &before);
 }
 
-/* Hash a row; large values are fetched for no longer than that takes. */
-static uint64
-digest_of(KeyStore *store, const Datum *values, const bool *isnull)
+/* Report a change to the digests and the watchers.  Either row can be NULL. */
+static void
+announce(KeyStore *store, const Datum *before, const Datum *after, const char *kind,
+		 const char *namespace)
 {
-	MemoryContext caller = MemoryContextSwitchTo(store->row_context);
-	uint64		digest = key_store_row_digest(values, isnull);
+	KeyValue	previous = {0};
+	KeyValue	kv = {.value = {"", 0}, .mod_revision = store->entry};
 
-	MemoryContextSwitchTo(caller);
-	MemoryContextReset(store->row_context);
-	return digest;
+	if (before != NULL)
+		read_row(before, true, &previous);
+	kv.key = previous.key;
+	if (after != NULL)
+		read_row(after, true, &kv);
+	store->changed(before ? digest_key(&previous) : 0, after ? digest_key(&kv) : 0,
+				   kind, namespace);
+	recent_changes_add(store->revision, &kv, before ? &previous : NULL);
 }
 
 /*
@@ -661,9 +700,8 @@ digest_of(KeyStore *store, const Datum *values, const bool *isnull)
  */
 static void
 add_event(KeyStore *store, const Datum *after, const bool *after_isnull,
-		  TupleTableSlot *before, uint64 digest_before, uint64 digest_after)
+		  TupleTableSlot *before, bool deleted)
 {
-	bool		deleted = (digest_after == 0);
 	bool		was_object = before != NULL && !before->tts_isnull[KEYS_KIND];
 	const Datum *object = was_object ? before->tts_values : after;
 	const bool *object_isnull = was_object ? before->tts_isnull : after_isnull;
@@ -677,10 +715,9 @@ add_event(KeyStore *store, const Datum *after, const bool *after_isnull,
 		object = after;
 		object_isnull = after_isnull;
 	}
-	store->changed(digest_before, digest_after,
-				   object_isnull[KEYS_KIND] ? NULL : TextDatumGetCString(object[KEYS_KIND]),
-				   object_isnull[KEYS_NAMESPACE] ? NULL :
-				   TextDatumGetCString(object[KEYS_NAMESPACE]));
+	announce(store, before ? before->tts_values : NULL, deleted ? NULL : after,
+			 object_isnull[KEYS_KIND] ? NULL : TextDatumGetCString(object[KEYS_KIND]),
+			 object_isnull[KEYS_NAMESPACE] ? NULL : TextDatumGetCString(object[KEYS_NAMESPACE]));
 	values[KEY_EVENTS_REVISION] = Int64GetDatum(store->entry);
 	values[KEY_EVENTS_ORDINAL] = Int32GetDatum(store->ordinal++);
 	values[KEY_EVENTS_KEY] = after[KEYS_KEY];
@@ -706,15 +743,12 @@ key_store_put(KeyStore *store, Bytes key, const Bytes *value, const int64 *lease
 	bool		existed = (slot != NULL);
 	Datum		values[KEYS_COLUMNS];
 	bool		isnull[KEYS_COLUMNS] = {false};
-	MemoryContext caller = CurrentMemoryContext;
-	uint64		digest_before = 0;
-	uint64		digest_after;
+	MemoryContext caller = MemoryContextSwitchTo(store->row_context);
 
 	if (slot != NULL)
 	{
 		memcpy(values, slot->tts_values, sizeof(values));
 		memcpy(isnull, slot->tts_isnull, sizeof(isnull));
-		digest_before = digest_of(store, values, isnull);
 		values[KEYS_VERSION] = Int64GetDatum(DatumGetInt64(values[KEYS_VERSION]) + 1);
 	}
 	else
@@ -730,21 +764,17 @@ key_store_put(KeyStore *store, Bytes key, const Bytes *value, const int64 *lease
 		values[KEYS_VALUE] = bytes_to_datum(*value);
 	if (lease != NULL)
 		values[KEYS_LEASE] = Int64GetDatum(*lease);
-	digest_after = digest_of(store, values, isnull);
-
-	/* (to find out can take as much memory as the value, and more) */
-	MemoryContextSwitchTo(store->row_context);
 	if (value != NULL)
 		key_identity_describe(values, isnull);
+	add_event(store, values, isnull, slot, false);
 	MemoryContextSwitchTo(caller);
-	add_event(store, values, isnull, slot, digest_before, digest_after);
 	if (slot == NULL)
 		table_writer_insert(store->writer, values, isnull);
 	else
 	{
 		table_writer_settle(slot);
 		if (!table_writer_update(store->writer, &slot->tts_tid, values, isnull))
-			tid_cache_forget(hash_key(key));
+			tid_cache_put(hash_key(key), table_writer_found_at(store->writer));
 	}
 	MemoryContextReset(store->row_context);
 	return existed;
@@ -756,8 +786,7 @@ key_store_delete_visited(KeyStore *store)
 	TupleTableSlot *slot = store->visited;
 
 	slot_getallattrs(slot);
-	add_event(store, slot->tts_values, slot->tts_isnull, slot,
-			  digest_of(store, slot->tts_values, slot->tts_isnull), 0);
+	add_event(store, slot->tts_values, slot->tts_isnull, slot, true);
 	table_writer_settle(slot);
 	table_writer_delete(store->writer, &slot->tts_tid);
 }

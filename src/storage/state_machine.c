@@ -574,7 +574,7 @@ write_row(TupleTableSlot *slot, const ResourceKey *key, const StoredObject *befo
 	if (outcome->event == EVENT_ADDED)
 		table_writer_insert(machine.resources, values, isnull);
 	else if (!table_writer_update(machine.resources, &slot->tts_tid, values, isnull))
-		tid_cache_forget(tid_cache_hash(key));
+		tid_cache_put(tid_cache_hash(key), table_writer_found_at(machine.resources));
 }
 
 static void

@@ -51,6 +51,7 @@
 #include "storage/bufmgr.h"
 #include "storage/freespace.h"
 #include "storage/lmgr.h"
+#include "storage/row_lookup.h"
 #include "storage/smgr.h"
 #include "storage/user_index.h"
 #include "utils/fmgroids.h"
@@ -66,9 +67,6 @@
 /* Pages added at once to a table that only grows, and how much of it that may be. */
 #define RESERVED_PAGES		32
 #define RESERVED_PART		16
-
-/* How much longer a row's next version may be and still find room in its page. */
-#define SPACE_TO_GROW		128
 
 struct TableWriter
 {
@@ -88,8 +86,7 @@ struct TableWriter
 
 	/* find: a scan of the index it was last used with, or NULL */
 	TupleTableSlot *found;
-	ItemPointerData root;		/* where the index said that "found" is */
-	BlockNumber n_blocks;		/* at the first fetch; invalid before */
+	ItemPointerData root;		/* see table_writer_found_at() */
 	IndexScanDesc scan;
 	TupleTableSlot *slots[MAX_GATHERED_ROWS];	/* the last field: not zeroed */
 };
@@ -204,7 +201,6 @@ table_writer_open(Oid table, LOCKMODE lockmode)
 	writer->n_columns = shape_n_columns(RelationGetRelationName(rel));
 	writer->estate = estate;
 	writer->info = makeNode(ResultRelInfo);
-	writer->n_blocks = InvalidBlockNumber;
 	InitResultRelInfo(writer->info, rel, 0, NULL, 0);
 	open_indexes(writer);
 
@@ -290,6 +286,36 @@ fill_slot(TableWriter *writer, TupleTableSlot *slot, Datum *values, bool *isnull
 }
 
 /*
+ * Add a row to one of the store's own indexes.  An update keeps its unique keys, so they are not
+ * checked: the check would visit every version of the row that an old snapshot retains.
+ */
+static void
+insert_index_entry(TableWriter *writer, int n, TupleTableSlot *slot, bool update)
+{
+	Relation	index = writer->info->ri_IndexRelationDescs[n];
+	IndexInfo  *info = writer->info->ri_IndexRelationInfo[n];
+	ExprContext *context = GetPerTupleExprContext(writer->estate);
+	Datum		values[INDEX_MAX_KEYS];
+	bool		isnull[INDEX_MAX_KEYS];
+
+	context->ecxt_scantuple = slot;
+	if (info->ii_Predicate != NIL && info->ii_PredicateState == NULL)
+	{
+		MemoryContext caller = MemoryContextSwitchTo(writer->estate->es_query_cxt);
+
+		/* The relcache has planned the expression already. */
+		info->ii_PredicateState = ExecInitQual(info->ii_Predicate, NULL);
+		MemoryContextSwitchTo(caller);
+	}
+	if (!info->ii_ReadyForInserts || !ExecQual(info->ii_PredicateState, context))
+		return;
+	FormIndexDatum(info, slot, writer->estate, values, isnull);
+	(void) index_insert(index, values, isnull, &slot->tts_tid, writer->rel,
+						info->ii_Unique && !update ? UNIQUE_CHECK_YES : UNIQUE_CHECK_NO, update,
+						info);
+}
+
+/*
  * Make the index entries of rows in the table, in the per-tuple context, which
  * the caller resets.
  */
@@ -297,9 +323,13 @@ static void
 insert_index_entries(TableWriter *writer, TupleTableSlot **slots, int n_rows,
 					 bool update, bool only_summarizing)
 {
-	for (int i = 0; i < n_rows; i++)
-		(void) ExecInsertIndexTuples(writer->info, slots[i], writer->estate,
-									 update, false, NULL, NIL, only_summarizing);
+	for (int n = 0; n < writer->info->ri_NumIndices; n++)
+	{
+		if (only_summarizing && !IS_SUMMARIZING(writer->info->ri_IndexRelationInfo[n]))
+			continue;
+		for (int i = 0; i < n_rows; i++)
+			insert_index_entry(writer, n, slots[i], update);
+	}
 	if (writer->user_indexes != NULL)
 		user_indexes_insert(writer->user_indexes, slots, n_rows, update, only_summarizing);
 }
@@ -428,8 +458,9 @@ table_writer_update(TableWriter *writer, ItemPointer tid,
 							 UPDATE_ONLY_SUMMARIZING(update_indexes));
 	MemoryContextSwitchTo(oldcontext);
 	ResetPerTupleExprContext(estate);
+	writer->root = writer->changed->tts_tid;
 	ExecClearTuple(writer->changed);
-	return update_indexes == TU_None;
+	return update_indexes == TU_None || UPDATE_ONLY_SUMMARIZING(update_indexes);
 }
 
 void
@@ -510,8 +541,7 @@ table_writer_find(TableWriter *writer, Relation index, Datum *keys, bool *isnull
 	ScanKeyData arguments[INDEX_MAX_KEYS];
 	int			n_keys = IndexRelationGetNumberOfKeyAttributes(index);
 	MemoryContext oldcontext;
-	ItemPointer tid;
-	bool		found = false;
+	bool		found;
 
 	table_writer_flush(writer);
 	clear_found(writer);
@@ -530,14 +560,8 @@ table_writer_find(TableWriter *writer, Relation index, Datum *keys, bool *isnull
 	if (writer->scan == NULL)
 		writer->scan = index_beginscan(writer->rel, index, SnapshotSelf, NULL, n_keys, 0);
 	table_equal_keys(index, n_keys, keys, isnull, arguments);
-
-	/* What the index says is overwritten by where in the chain the row is. */
 	index_rescan(writer->scan, arguments, n_keys, NULL, 0);
-	while (!found && (tid = index_getnext_tid(writer->scan, ForwardScanDirection)) != NULL)
-	{
-		writer->root = *tid;
-		found = index_fetch_heap(writer->scan, writer->found);
-	}
+	found = row_find(writer->scan, writer->found, &writer->root);
 	MemoryContextSwitchTo(oldcontext);
 	return found ? writer->found : NULL;
 }
@@ -548,56 +572,12 @@ table_writer_found_at(TableWriter *writer)
 	return writer->root;
 }
 
-/*
- * Fetch the row at a place.  The access method's own way would prune the page
- * at every visit of a HOT update, for one dead row; we do when the next version
- * has no room.
- */
-static bool
-fetch_from_heap(TableWriter *writer, ItemPointerData root)
-{
-	BufferHeapTupleTableSlot *slot = (BufferHeapTupleTableSlot *) writer->found;
-	HeapTuple	tuple = &slot->base.tupdata;
-	Buffer		buffer = ReadBuffer(writer->rel, ItemPointerGetBlockNumber(&root));
-	ItemPointerData place = root;
-	Size		room;
-	bool		found;
-
-	LockBuffer(buffer, BUFFER_LOCK_SHARE);
-	found = heap_hot_search_buffer(&place, writer->rel, buffer, SnapshotSelf, tuple, NULL, true);
-	room = PageGetHeapFreeSpace(BufferGetPage(buffer));
-	LockBuffer(buffer, BUFFER_LOCK_UNLOCK);
-
-	if (found && room < MAXALIGN(tuple->t_len) + SPACE_TO_GROW)
-	{
-		heap_page_prune_opt(writer->rel, buffer);
-
-		/* the row may have moved within the page */
-		place = root;
-		LockBuffer(buffer, BUFFER_LOCK_SHARE);
-		found = heap_hot_search_buffer(&place, writer->rel, buffer, SnapshotSelf, tuple, NULL,
-									   true);
-		LockBuffer(buffer, BUFFER_LOCK_UNLOCK);
-	}
-	if (found)
-		ExecStorePinnedBufferHeapTuple(tuple, writer->found, buffer);
-	else
-		ReleaseBuffer(buffer);
-	return found;
-}
-
 TupleTableSlot *
 table_writer_fetch(TableWriter *writer, ItemPointerData root)
 {
 	table_writer_flush(writer);
 	clear_found(writer);
-	if (writer->n_blocks == InvalidBlockNumber)
-		writer->n_blocks = RelationGetNumberOfBlocks(writer->rel);
-	if (writer->rel->rd_tableam != GetHeapamTableAmRoutine() ||
-		ItemPointerGetBlockNumber(&root) >= writer->n_blocks)
-		return NULL;
-	writer->root = root;
-	return fetch_from_heap(writer, root) ? writer->found : NULL;
+	return row_fetch(writer->rel, root, SnapshotSelf, true, writer->found) ? writer->found : NULL;
 }
 
 static void

@@ -94,7 +94,8 @@ extern void table_writer_settle(TupleTableSlot *slot);
 /*
  * Replace a whole row.  The values may point into the slot it was found in.
  * Returns whether the indexes were left alone (a HOT update), so that the row
- * is still found at the same place.
+ * is still found at the same place; if not, table_writer_found_at() has the new one.
+ * The columns of unique indexes must not change.
  */
 extern bool table_writer_update(TableWriter *writer, ItemPointer tid,
 								Datum *values, bool *isnull);

@@ -124,13 +124,3 @@ tid_cache_put(uint64 hash, ItemPointerData place)
 		entry = &set[next_victim++ % SET_SIZE];
 	pg_atomic_write_u64(entry, make_entry(hash, &place));
 }
-
-void
-tid_cache_forget(uint64 hash)
-{
-	uint64		value;
-	Entry	   *entry = find_entry(hash, &value);
-
-	if (entry != NULL)
-		pg_atomic_write_u64(entry, 0);
-}

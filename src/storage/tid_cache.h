@@ -35,6 +35,5 @@ extern bool tid_cache_is_row(const ResourceKey *key, const Datum *values,
 extern bool tid_cache_get(uint64 hash, ItemPointer place);
 
 extern void tid_cache_put(uint64 hash, ItemPointerData place);
-extern void tid_cache_forget(uint64 hash);
 
 #endif							/* STORE_TID_CACHE_H */

@@ -41,6 +41,7 @@
 #include "protocol/member_list.h"
 #include "protocol/peer_message.h"
 #include "miscadmin.h"
+#include "ipc/recent_changes.h"
 #include "ipc/request.h"
 #include "common/stats.h"
 #include "storage/ipc.h"
@@ -239,6 +240,7 @@ publish(void)
 {
 	bool		new_term = (pg_atomic_read_u64(&progress->applied_term) != worker.applied_term);
 
+	recent_changes_publish();
 	if (worker.last_event != 0)
 		watchers_mark_all(state_machine_changes(), pg_atomic_read_u64(&progress->applied_index),
 						  worker.applied);
@@ -447,6 +449,7 @@ start_from(const Opening *opening)
 	pg_atomic_write_u64(&progress->registered_index, opening->registered ? worker.applied : 0);
 
 	/* The last one may have ended between its commit and its answers. */
+	recent_changes_discard();
 	watchers_mark_all(&everything, 0, worker.applied);
 
 	/* Did our predecessor get from its last commit to the answers? */
