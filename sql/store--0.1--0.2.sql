@@ -526,7 +526,7 @@ SELECT pg_extension_config_dump('store.dumped_policies', $$WHERE false
 		AND t.relnamespace = 'store'::pg_catalog.regnamespace
 		AND (classid, objid, deptype) = (t.tableoid, t.oid, 'e')
 		AND pg_catalog.regexp_replace(i.relname,
-			'_(pkey|key|labels|expiry|owners|lease|object|role)$', '') <> t.relname$$);
+			'_(pkey|key|labels|expiry|owners|lease|object|role|by_time)$', '') <> t.relname$$);
 COMMENT ON TABLE store.dumped_policies IS
 	'empty; carries policies and users'' indexes on the other tables through pg_dump';
 
@@ -689,33 +689,235 @@ COMMENT ON COLUMN store.resources.generation IS
 	'metadata.generation: counts changes of spec; for registered kinds, as in Kubernetes';
 
 ------------------------------------------------------------------------------
+-- Retention by kind; see src/storage/retention.h.
+------------------------------------------------------------------------------
+
+-- As in the segments, each of a row's two states is read through its own parent.
+CREATE TABLE store.retained_events (LIKE store.events INCLUDING ALL);
+CREATE TABLE store.retained_states (LIKE store.states INCLUDING ALL);
+CREATE TABLE store.retained_events_all (PRIMARY KEY (resource_version, ordinal))
+	INHERITS (store.retained_events, store.retained_states);
+CREATE INDEX retained_events_all_key ON store.retained_events_all
+	(kind, namespace NULLS FIRST, name, resource_version, previous_version);
+CREATE INDEX retained_events_all_expiry ON store.retained_events_all
+	(kind, resource_version, ordinal);
+
+CREATE TABLE store.retained_key_events (LIKE store.key_events INCLUDING ALL);
+CREATE INDEX retained_key_events_key ON store.retained_key_events (key, revision);
+CREATE INDEX retained_key_events_object ON store.retained_key_events
+	(kind, namespace, name, revision);
+CREATE INDEX retained_key_events_expiry ON store.retained_key_events (kind, revision, ordinal);
+
+COMMENT ON TABLE store.retained_events IS 'rows of store.events kept by store.retain()';
+COMMENT ON TABLE store.retained_states IS 'rows of store.states kept by store.retain()';
+COMMENT ON TABLE store.retained_events_all IS 'rows of store.events_all kept by store.retain()';
+COMMENT ON TABLE store.retained_key_events IS 'rows of store.key_events kept by store.retain()';
+
+-- src/storage/states_policy.c adds the policies of the original tables.  Naming those tables
+-- here also invalidates cached plans when their policies change.
+CREATE POLICY as_events ON store.retained_events AS RESTRICTIVE FOR SELECT
+	USING (has_table_privilege('store.events'::regclass, 'SELECT'));
+CREATE POLICY as_events ON store.retained_states AS RESTRICTIVE FOR SELECT
+	USING (has_table_privilege('store.events'::regclass, 'SELECT')
+		AND has_table_privilege('store.states'::regclass, 'SELECT'));
+CREATE POLICY as_events ON store.retained_key_events AS RESTRICTIVE FOR SELECT
+	USING (has_table_privilege('store.key_events'::regclass, 'SELECT'));
+
+DO $$
+DECLARE
+	name text;
+BEGIN
+	FOREACH name IN ARRAY '{events, states, events_all, key_events}'::text[] LOOP
+		EXECUTE format('CREATE TRIGGER guard BEFORE INSERT OR UPDATE OR DELETE OR TRUNCATE ON %1$s'
+			' FOR EACH STATEMENT EXECUTE FUNCTION store_internal.guard();'
+			' CREATE TRIGGER repack_trigger BEFORE INSERT OR UPDATE OR DELETE ON %1$s'
+			' FOR EACH ROW EXECUTE FUNCTION store_internal.guard();'
+			' ALTER TABLE %1$s ENABLE ROW LEVEL SECURITY, ENABLE ALWAYS TRIGGER guard,'
+			' ENABLE ALWAYS TRIGGER repack_trigger', 'store.retained_' || name);
+	END LOOP;
+	FOR name IN SELECT unnest(ARRAY['events_' || i, 'key_events_' || i])
+		FROM generate_series(0, 7) AS i
+		UNION ALL VALUES ('retained_events_all'), ('retained_key_events')
+	LOOP
+		EXECUTE format('CREATE INDEX %1$s_by_time ON store.%1$s (at)'
+			' WITH (deduplicate_items = off)', name);
+	END LOOP;
+	BEGIN
+		ALTER TABLE store.retained_key_events ALTER COLUMN previous_value SET COMPRESSION lz4;
+	EXCEPTION
+		WHEN feature_not_supported THEN
+			NULL;
+	END;
+END
+$$;
+
+-- Raft snapshots carry retained events with the others.  The order is given here, because
+-- the receiver's ORDER BY cannot reach the indexes through the security barrier.
+CREATE OR REPLACE VIEW store.raft_events WITH (security_barrier) AS
+	SELECT resource_version, type, api_group, version, kind, namespace, name,
+		store_internal.raft_bytes(object) AS object, reason, at, ordinal, previous_version,
+		store_internal.raft_bytes(previous) AS previous
+	FROM (SELECT *, false AS retained FROM store.events_all
+		UNION ALL SELECT *, true FROM store.retained_events_all) AS e
+	WHERE EXISTS (SELECT FROM store.raft_peer) AND (retained OR resource_version >
+		(SELECT max(floor) FROM (SELECT floor FROM store.raft_applied_0
+			UNION ALL SELECT floor FROM store.raft_applied_1) AS marks))
+	ORDER BY resource_version, ordinal;
+
+CREATE OR REPLACE VIEW store.raft_key_events WITH (security_barrier) AS
+	SELECT revision, ordinal, key, deleted, at, previous_value, previous_create_revision,
+		previous_mod_revision, previous_version, previous_lease,
+		origin, api_group, kind_version, kind, namespace, name
+	FROM (SELECT *, false AS retained FROM store.key_events
+		UNION ALL SELECT *, true FROM store.retained_key_events) AS e
+	WHERE EXISTS (SELECT FROM store.raft_peer) AND (retained OR revision >
+		(SELECT max(floor) FROM (SELECT floor FROM store.raft_applied_0
+			UNION ALL SELECT floor FROM store.raft_applied_1) AS marks))
+	ORDER BY revision, ordinal;
+
+CREATE FUNCTION store_internal.history_floor()
+RETURNS bigint
+LANGUAGE C STABLE PARALLEL RESTRICTED
+AS 'MODULE_PATHNAME', 'store_history_floor';
+COMMENT ON FUNCTION store_internal.history_floor IS
+	'compaction revision in the snapshot of the statement';
+
+-- Compacted rows linger in the segments and must not appear twice.  IS TRUE keeps the planner
+-- from choosing an index for that condition, which nearly all rows meet.
+CREATE VIEW store.event_history WITH (security_invoker) AS
+	SELECT resource_version, ordinal, at, type, api_group, version, kind, namespace, name,
+		object
+	FROM (SELECT *, false AS retained FROM store.events
+		UNION ALL SELECT *, true FROM store.retained_events) AS e
+	WHERE retained OR (resource_version > (SELECT store_internal.history_floor())) IS TRUE;
+COMMENT ON VIEW store.event_history IS
+	'store.events above the compaction revision, and store.retained_events';
+
+CREATE VIEW store.state_history WITH (security_invoker) AS
+	SELECT resource_version, ordinal, at, type, api_group, version, kind, namespace, name,
+		previous, previous_version
+	FROM (SELECT *, false AS retained FROM store.states
+		UNION ALL SELECT *, true FROM store.retained_states) AS e
+	WHERE retained OR (resource_version > (SELECT store_internal.history_floor())) IS TRUE;
+COMMENT ON VIEW store.state_history IS
+	'store.states above the compaction revision, and store.retained_states';
+
+CREATE VIEW store.key_history WITH (security_invoker) AS
+	SELECT revision, ordinal, key, deleted, at, previous_value, previous_create_revision,
+		previous_mod_revision, previous_version, previous_lease,
+		origin, api_group, kind_version, kind, namespace, name
+	FROM (SELECT *, false AS retained FROM store.key_events
+		UNION ALL SELECT *, true FROM store.retained_key_events) AS e
+	WHERE retained OR (revision > (SELECT store_internal.history_floor())) IS TRUE;
+COMMENT ON VIEW store.key_history IS
+	'store.key_events above the compaction revision, and store.retained_key_events';
+
+CREATE FUNCTION store.retain(kind text, duration interval, max_size text DEFAULT '1GB')
+RETURNS void
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	seconds numeric := ceil(extract(epoch FROM duration));
+	bytes bigint := pg_size_bytes(max_size);
+BEGIN
+	IF kind IS NULL OR max_size IS NULL THEN
+		RAISE 'arguments "kind" and "max_size" must not be null'
+			USING ERRCODE = 'null_value_not_allowed';
+	ELSIF duration IS NULL THEN
+		PERFORM store.delete('HistoryRetention', kind, api_version => 'schema.store/v1');
+		RETURN;
+	ELSIF seconds NOT BETWEEN 1 AND 36500 * 86400.0 THEN
+		RAISE 'argument "duration" is out of range' USING ERRCODE = 'invalid_parameter_value',
+			DETAIL = 'It must be from 1 second to 36500 days.', HINT = 'Null removes the rule.';
+	ELSIF bytes NOT BETWEEN 1024 AND pg_size_bytes('1PB') THEN
+		RAISE 'argument "max_size" is out of range' USING ERRCODE = 'invalid_parameter_value',
+			DETAIL = 'It must be from 1kB to 1PB.';
+	ELSIF kind !~ '^[A-Z][A-Za-z0-9]*$'
+		AND NOT EXISTS (SELECT FROM store.objects AS o WHERE o.kind = retain.kind)
+	THEN
+		RAISE 'invalid kind "%"', kind USING ERRCODE = 'invalid_parameter_value',
+			HINT = 'Spell the kind as store.objects does, like ConfigMap.';
+	END IF;
+	PERFORM store.put(jsonb_build_object('apiVersion', 'schema.store/v1',
+		'kind', 'HistoryRetention', 'metadata', jsonb_build_object('name', kind),
+		'spec', jsonb_build_object('seconds', seconds, 'maxBytes', bytes)));
+END
+$$;
+COMMENT ON FUNCTION store.retain IS
+	'keep the history of a kind on all members for a duration, up to a size; null removes the rule';
+
+CREATE FUNCTION store_internal.retention()
+RETURNS TABLE (kind text, duration interval, max_bytes bigint, bytes bigint,
+	start_time timestamptz, start_revision bigint)
+LANGUAGE C STABLE PARALLEL RESTRICTED ROWS 10
+AS 'MODULE_PATHNAME', 'store_retention';
+COMMENT ON FUNCTION store_internal.retention IS 'the rows of store.retention';
+
+CREATE VIEW store.retention AS SELECT * FROM store_internal.retention();
+COMMENT ON VIEW store.retention IS 'the rules of store.retain(), and the history kept under each';
+COMMENT ON COLUMN store.retention.kind IS 'kind, in any API group and origin';
+COMMENT ON COLUMN store.retention.duration IS 'time limit; null while a removed rule is cleaned up';
+COMMENT ON COLUMN store.retention.max_bytes IS 'size limit';
+COMMENT ON COLUMN store.retention.bytes IS 'uncompressed size below the compaction revision';
+COMMENT ON COLUMN store.retention.start_time IS 'earliest time that can be queried';
+COMMENT ON COLUMN store.retention.start_revision IS 'earliest revision that can be queried';
+
+-- Columns are described as in the original tables.
+DO $$
+DECLARE
+	statement text;
+BEGIN
+	FOR statement IN
+		SELECT format('COMMENT ON COLUMN store.%I.%I IS %L', copy, attname,
+			col_description(o.attrelid, o.attnum))
+		FROM (VALUES ('event_history', 'events'), ('state_history', 'states'),
+				('key_history', 'key_events'), ('retained_events_all', 'states'),
+			('retained_events_all', 'events')
+			) AS pair (copy, original), pg_attribute AS c JOIN pg_attribute AS o USING (attname)
+		WHERE c.attrelid = ('store.' || copy)::regclass AND c.attnum > 0
+			AND o.attrelid = ('store.' || original)::regclass
+	LOOP
+		EXECUTE statement;
+	END LOOP;
+END
+$$;
+
+INSERT INTO store_internal.new_privileges
+SELECT profile, privilege FROM unnest('{read,keys}'::text[]) AS profile, unnest(ARRAY[
+	'SELECT ON store.retained_events, store.retained_states, store.retained_key_events,'
+		' store.event_history, store.state_history, store.key_history, store.retention',
+	'EXECUTE ON FUNCTION store_internal.history_floor, store_internal.retention']) AS privilege
+UNION ALL VALUES ('admin', 'EXECUTE ON FUNCTION store.retain');
+
+------------------------------------------------------------------------------
 -- History queries.  All run with the caller's privileges and the statement's snapshot.
 -- SQL-standard bodies are bound at creation, so they depend on neither search_path nor
 -- USAGE on store_internal.
 ------------------------------------------------------------------------------
 
-CREATE FUNCTION store.history_start()
+CREATE FUNCTION store.history_start(kind text DEFAULT NULL)
 RETURNS timestamptz
 LANGUAGE C STABLE PARALLEL RESTRICTED COST 10000
 AS 'MODULE_PATHNAME', 'store_history_start';
 COMMENT ON FUNCTION store.history_start IS
-	'earliest time that history queries accept on this member';
+	'earliest time that history queries accept on this member, for one kind or for all';
 
-CREATE FUNCTION store.revision_at(at timestamptz)
+CREATE FUNCTION store.revision_at(at timestamptz, kind text DEFAULT NULL)
 RETURNS bigint
-LANGUAGE C STABLE STRICT PARALLEL RESTRICTED COST 10000
+LANGUAGE C STABLE PARALLEL RESTRICTED COST 10000
 AS 'MODULE_PATHNAME', 'store_revision_at';
 COMMENT ON FUNCTION store.revision_at IS
-	'revision that was current at a time';
+	'revision that was current at a time, for one kind or for all';
 
-CREATE FUNCTION store_internal.revision_since(since timestamptz)
+CREATE FUNCTION store_internal.revision_since(since timestamptz, kind text)
 RETURNS bigint
 LANGUAGE C STABLE PARALLEL RESTRICTED COST 10000
 AS 'MODULE_PATHNAME', 'store_revision_since';
 COMMENT ON FUNCTION store_internal.revision_since IS
 	'like store.revision_at, but accepts any time if the history was never compacted';
 
-CREATE FUNCTION store_internal.check_revision(revision bigint)
+CREATE FUNCTION store_internal.check_revision(revision bigint, kind text)
 RETURNS boolean
 LANGUAGE C STABLE PARALLEL RESTRICTED
 AS 'MODULE_PATHNAME', 'store_check_revision';
@@ -723,7 +925,7 @@ COMMENT ON FUNCTION store_internal.check_revision IS
 	'return true if the state at a revision is readable, or raise an error';
 
 -- The caller's conditions reach the indexes only if this is inlined: no STRICT, no SET.
-CREATE FUNCTION store.objects_at(revision bigint)
+CREATE FUNCTION store.objects_at(revision bigint, kind text DEFAULT NULL)
 RETURNS SETOF store.objects
 LANGUAGE sql STABLE
 BEGIN ATOMIC
@@ -737,7 +939,7 @@ BEGIN ATOMIC
 			coalesce((SELECT r.create_revision FROM store.resources AS r
 					WHERE r.uid = (s.previous #>> '{metadata,uid}')::uuid
 						AND r.create_revision <= s.previous_version),
-				(SELECT max(e.resource_version) FROM store.events AS e
+				(SELECT max(e.resource_version + 0) FROM store.event_history AS e
 					WHERE (e.api_group, e.version, e.kind, e.name, e.type)
 							= (s.api_group, s.version, s.kind, s.name, 'ADDED')
 						AND (e.namespace = s.namespace
@@ -746,7 +948,7 @@ BEGIN ATOMIC
 			previous_version, (previous #>> '{metadata,generation}')::bigint,
 			nullif(nullif(previous #> '{metadata,labels}', '{}'), 'null'), NULL::timestamptz,
 			'sql'::text COLLATE "C", NULL::bytea, resource_version
-		FROM store.states AS s
+		FROM store.state_history AS s
 		UNION ALL
 		SELECT api_group, kind_version, kind, namespace, name, object,
 			substring(object #>> '{metadata,uid}',
@@ -757,32 +959,33 @@ BEGIN ATOMIC
 			origin, key, e.revision
 		FROM (SELECT *, store.decode(previous_value, previous_mod_revision, api_group,
 				kind_version, kind, namespace, name) AS object
-			FROM store.key_events WHERE kind IS NOT NULL) AS e
+			FROM store.key_history WHERE kind IS NOT NULL) AS e
 	) AS state
 	-- The subqueries evaluate an inlined argument once instead of for each row.
-	WHERE (SELECT store_internal.check_revision(revision))
+	WHERE (SELECT store_internal.check_revision(revision, objects_at.kind))
+		AND (objects_at.kind IS NULL OR state.kind = objects_at.kind)
 		AND resource_version <= (SELECT revision) AND replaced > (SELECT revision);
 END;
-COMMENT ON FUNCTION store.objects_at(bigint) IS
+COMMENT ON FUNCTION store.objects_at(bigint, text) IS
 	'store.objects as of a revision';
 
-CREATE FUNCTION store.objects_at(at timestamptz)
+CREATE FUNCTION store.objects_at(at timestamptz, kind text DEFAULT NULL)
 RETURNS SETOF store.objects
 LANGUAGE sql STABLE
 BEGIN ATOMIC
-	SELECT * FROM store.objects_at(store.revision_at(at));
+	SELECT * FROM store.objects_at(store.revision_at(at, kind), kind);
 END;
-COMMENT ON FUNCTION store.objects_at(timestamptz) IS
+COMMENT ON FUNCTION store.objects_at(timestamptz, text) IS
 	'store.objects as of a time';
 
 -- Without this overload, an untyped literal would be ambiguous.
-CREATE FUNCTION store.objects_at(at text)
+CREATE FUNCTION store.objects_at(at text, kind text DEFAULT NULL)
 RETURNS SETOF store.objects
 LANGUAGE sql STABLE
 BEGIN ATOMIC
-	SELECT * FROM store.objects_at(at::timestamptz);
+	SELECT * FROM store.objects_at(at::timestamptz, kind);
 END;
-COMMENT ON FUNCTION store.objects_at(text) IS
+COMMENT ON FUNCTION store.objects_at(text, text) IS
 	'store.objects as of a time given as a string';
 
 CREATE FUNCTION store_internal.transitions
@@ -808,8 +1011,8 @@ BEGIN
 		RETURN QUERY EXECUTE format($query$
 			SELECT at, resource_version, ordinal, 'sql'::text, api_group, version, kind,
 				coalesce(s.namespace, e.namespace), name, s.previous, e.object
-			FROM (SELECT * FROM store.states WHERE type <> 'ADDED' AND %1$s) AS s
-			FULL JOIN (SELECT * FROM store.events WHERE type <> 'DELETED' AND %1$s) AS e
+			FROM (SELECT * FROM store.state_history WHERE type <> 'ADDED' AND %1$s) AS s
+			FULL JOIN (SELECT * FROM store.event_history WHERE type <> 'DELETED' AND %1$s) AS e
 				USING (resource_version, ordinal, at, api_group, version, kind, name)
 			$query$, wanted || ' AND resource_version > $1 AND resource_version <= $2')
 		USING since, until, of_kind, of_namespace, of_name;
@@ -820,7 +1023,7 @@ BEGIN
 	IF coalesce(of_origin <> 'sql', has_table_privilege('store.key_events', 'SELECT')) THEN
 		RETURN QUERY EXECUTE format($query$
 			SELECT e.at, e.revision, e.ordinal, pair.*
-			FROM (SELECT * FROM store.key_events
+			FROM (SELECT * FROM store.key_history
 				WHERE revision > $1 AND revision <= $2 AND %1$s) AS e,
 			LATERAL (
 				SELECT origin, api_group, e.kind_version, kind, namespace, name,
@@ -835,7 +1038,7 @@ BEGIN
 					UNION ALL
 					SELECT * FROM (SELECT previous_value, previous_mod_revision, origin,
 							api_group, kind, namespace, name
-						FROM store.key_events WHERE key = e.key AND revision > e.revision
+						FROM store.key_history WHERE key = e.key AND revision > e.revision
 						ORDER BY revision LIMIT 1) AS next
 					WHERE previous_mod_revision = e.revision
 				) AS state (value, revision), store.decode(value, revision, api_group,
@@ -850,70 +1053,12 @@ $$;
 COMMENT ON FUNCTION store_internal.transitions IS
 	'the object before and after each write in a range of revisions';
 
-CREATE FUNCTION store_internal.without_bookkeeping(object jsonb)
-RETURNS jsonb
-LANGUAGE plpgsql IMMUTABLE STRICT
-SET search_path = pg_catalog, pg_temp
-AS $$
-DECLARE
-	applied CONSTANT text := 'kubectl.kubernetes.io/last-applied-configuration';
-	metadata jsonb := (object -> 'metadata') - '{resourceVersion,generation,managedFields}'::text[];
-BEGIN
-	IF metadata -> 'annotations' -> applied IS NOT NULL THEN
-		metadata := metadata #- ARRAY['annotations', applied];
-		IF metadata -> 'annotations' = '{}' THEN
-			metadata := metadata - 'annotations';
-		END IF;
-	END IF;
-	RETURN object || jsonb_build_object('metadata', metadata);
-END
-$$;
-COMMENT ON FUNCTION store_internal.without_bookkeeping IS
-	'an object without the metadata that store.changes omits';
-
--- Ownership alone proves nothing: a writer may leave managedFields as they were.  The
--- owner's entry must also be new, or have a new time.
-CREATE FUNCTION store_internal.field_manager(before jsonb, after jsonb, path text[])
-RETURNS text
-LANGUAGE plpgsql IMMUTABLE STRICT
-SET search_path = pg_catalog, pg_temp
-AS $$
-DECLARE
-	entries jsonb := after #> '{metadata,managedFields}';
-	managers text[];
-	owned jsonb;
-	node jsonb;
-	step text;
-BEGIN
-	FOR i IN 0 .. coalesce(jsonb_array_length(entries), 0) - 1 LOOP
-		CONTINUE WHEN before #> '{metadata,managedFields}'
-			@> jsonb_build_array((entries -> i) - 'fieldsV1');
-		owned := nullif(entries -> i -> 'fieldsV1', '{}');
-		node := after;
-		FOREACH step IN ARRAY path LOOP
-			-- An empty set owns an atomic value with everything in it.
-			EXIT WHEN owned IS NULL OR owned = '{}';
-			IF jsonb_typeof(node) = 'array' THEN
-				owned := (SELECT value FROM jsonb_each(owned) WHERE CASE WHEN key ~ '^[kv]:'
-					THEN node -> step::integer @> substr(key, 3)::jsonb END LIMIT 1);
-			ELSE
-				owned := owned -> ('f:' || step);
-			END IF;
-			node := node #> ARRAY[step];
-		END LOOP;
-		IF owned IS NOT NULL THEN
-			managers := managers || (entries -> i ->> 'manager');
-		END IF;
-	END LOOP;
-	RETURN CASE WHEN cardinality(managers) = 1 THEN managers[1] END;
-EXCEPTION
-	-- etcd clients can store malformed managedFields.
-	WHEN data_exception OR program_limit_exceeded THEN
-		RETURN NULL;
-END
-$$;
-COMMENT ON FUNCTION store_internal.field_manager IS
-	'the manager that set a field in a write, if managedFields prove it';
+CREATE FUNCTION store_internal.changed_fields(before jsonb, after jsonb, whole boolean)
+RETURNS TABLE (path text, old_value jsonb, new_value jsonb, manager text)
+LANGUAGE C IMMUTABLE PARALLEL SAFE ROWS 3
+AS 'MODULE_PATHNAME', 'store_changed_fields';
+COMMENT ON FUNCTION store_internal.changed_fields IS
+	'the fields that a write changed, or the whole object, without bookkeeping';
 
 CREATE FUNCTION store.changes
 (
@@ -932,34 +1077,13 @@ SET jit = off
 BEGIN ATOMIC
 	SELECT t.at, t.resource_version, t.ordinal,
 		CASE WHEN before IS NULL THEN 'ADDED' WHEN after IS NULL THEN 'DELETED' ELSE 'MODIFIED' END,
-		t.origin, t.api_group, t.version, t.kind, t.namespace, t.name, pointer, a, b,
-		CASE WHEN b IS NOT NULL AND pointer <> ''
-			THEN store_internal.field_manager(before, after, steps) END
-	FROM store_internal.transitions(store_internal.revision_since(since),
-		store_internal.revision_since(coalesce(until, 'infinity')),
-		kind, namespace, name, origin) AS t,
-	LATERAL (
-		WITH RECURSIVE field (steps, pointer, a, b, descend) AS (
-			SELECT '{}'::text[], '', store_internal.without_bookkeeping(before),
-				store_internal.without_bookkeeping(after),
-				before IS NOT NULL AND after IS NOT NULL
-					AND (t.origin = 'sql' OR NOT after ? 'unreadable')
-			UNION ALL
-			SELECT steps || step, pointer || '/' || replace(replace(step, '~', '~0'), '/', '~1'),
-				x, y, CASE jsonb_typeof(x) || ' ' || jsonb_typeof(y)
-					WHEN 'object object' THEN true
-					WHEN 'array array' THEN jsonb_array_length(x) = jsonb_array_length(y)
-					ELSE false END
-			FROM field, LATERAL (
-				SELECT key, a -> key, b -> key FROM jsonb_object_keys(
-					CASE WHEN descend AND jsonb_typeof(a) = 'object' THEN a || b END) AS key
-				UNION ALL
-				SELECT i::text, a -> i, b -> i FROM generate_series(0, jsonb_array_length(
-					CASE WHEN descend AND jsonb_typeof(a) = 'array' THEN a END) - 1) AS i
-			) AS child (step, x, y)
-			WHERE descend AND x IS DISTINCT FROM y)
-		SELECT * FROM field WHERE NOT descend) AS leaf
-	ORDER BY t.resource_version, t.ordinal, before IS NULL, pointer COLLATE "C";
+		t.origin, t.api_group, t.version, t.kind, t.namespace, t.name, field.*
+	FROM store_internal.transitions(store_internal.revision_since(since, kind),
+			store_internal.revision_since(coalesce(until, 'infinity'), kind),
+			kind, namespace, name, origin) AS t,
+		store_internal.changed_fields(before, after,
+			t.origin <> 'sql' AND after ? 'unreadable') AS field
+	ORDER BY t.resource_version, t.ordinal, before IS NULL, field.path COLLATE "C";
 END;
 COMMENT ON FUNCTION store.changes IS
 	'one row for each field that changed in a period, oldest first';
@@ -999,9 +1123,10 @@ COMMENT ON FUNCTION store.quantity IS
 
 INSERT INTO store_internal.new_privileges
 SELECT profile, 'EXECUTE ON FUNCTION store.history_start, store.revision_at, store.changes,'
-	' store.objects_at(bigint), store.objects_at(timestamptz), store.objects_at(text),'
+	' store.objects_at(bigint, text), store.objects_at(timestamptz, text),'
+	' store.objects_at(text, text),'
 	' store.quantity, store_internal.revision_since, store_internal.check_revision,'
-	' store_internal.transitions, store_internal.without_bookkeeping, store_internal.field_manager'
+	' store_internal.transitions, store_internal.changed_fields'
 FROM unnest('{read,keys}'::text[]) AS profile;
 
 ------------------------------------------------------------------------------

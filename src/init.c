@@ -121,6 +121,7 @@ _PG_init(void)
 	pass_by_init();
 	states_policy_init();
 	listen_hook_init();
+	history_hook_init();
 	release_guard_init();
 	socket_passing_init();
 	reserved_connections_init();

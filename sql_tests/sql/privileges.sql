@@ -96,6 +96,7 @@ SELECT * FROM pg_temp.attempts('{writer}', ARRAY[
 SELECT * FROM pg_temp.attempts('{nobody, reader, writer}', ARRAY[
 	$$SELECT store.admit('ConfigMap', 'f')$$,
 	$$SELECT store.compact(1)$$,
+	$$SELECT store.retain('Pod', NULL)$$,
 	$$SELECT store.leave()$$,
 	$$SELECT store.remove_member('x')$$,
 	$$SELECT store.promote('x')$$,
@@ -109,7 +110,7 @@ SELECT DISTINCT answers FROM pg_temp.attempts('{nobody, reader, writer}', (
 		|| '{SELECT store.health()}'::text[]
 	FROM pg_class c
 	WHERE relnamespace = 'store'::regnamespace AND relkind = 'v'
-		AND relname NOT LIKE 'raft\_%'));
+		AND relname !~ '^raft_|_history$|^retention$'));
 
 -- making and mending nodes, and granting, without being a superuser
 SELECT * FROM pg_temp.attempts('{nobody, reader, writer, admin}', ARRAY[
@@ -266,7 +267,7 @@ WHERE pronamespace::regnamespace::text ~ '^store'
 		'raft_receive', 'raft_secret', 'raft_steer', 'raft_stream', 'raft_probe', 'raft_pledge',
 		'raft_evict', 'export_access', 'snapshot', 'history_start', 'revision_at', 'objects_at',
 		'changes', 'quantity', 'revision_since', 'check_revision', 'transitions',
-		'without_bookkeeping', 'field_manager')
+		'changed_fields', 'history_floor', 'retention', 'retain')
 ORDER BY 1;
 
 -- DROP OWNED takes all of it away

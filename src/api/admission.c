@@ -42,6 +42,11 @@ admission_check_role(const ResourceKey *key)
 {
 	if (strcmp(key->kind, ADMISSION_KIND) == 0 && strcmp(key->api_group, SCHEMA_API_GROUP) == 0)
 		policy_check_admin("store.admit()");
+	if (strcmp(key->kind, RETENTION_KIND) == 0 && strcmp(key->api_group, SCHEMA_API_GROUP) == 0)
+	{
+		policy_check_admin("store.retain()");
+		api_require_version(2, "history retention by kind");
+	}
 }
 
 bool

@@ -9,7 +9,10 @@
  *
  * An event has the time at which its write was submitted, on the submitting member's
  * clock.  Times thus follow the revision order up to clock skew and write latency,
- * and a binary search over the primary keys replaces an index on the time.
+ * and a binary search over the primary keys finds a revision even if a time is out of order.
+ *
+ * Below the floor, only retained kinds are complete, so the bounds depend on the kind that
+ * the caller names.
  *
  * Copyright (c) 2026, store contributors
  *
@@ -18,58 +21,73 @@
 #include "api/api.h"
 
 #include "access/xact.h"
+#include "api/hooks.h"
+#include "api/row_builder.h"
+#include "catalog/namespace.h"
 #include "common/compat.h"
+#include "funcapi.h"
 #include "ipc/node_status.h"
+#include "jit/jit.h"
 #include "miscadmin.h"
+#include "optimizer/planner.h"
 #include "port/pg_bitutils.h"
-#include "protocol/command.h"
-#include "storage/event_history.h"
+#include "storage/lmgr.h"
 #include "storage/log_store.h"
-#include "storage/segment_ring.h"
+#include "storage/retention.h"
 #include "storage/table_writer.h"
+#include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
 
 STORE_FUNCTION(store_history_start);
 STORE_FUNCTION(store_revision_at);
 STORE_FUNCTION(store_revision_since);
 STORE_FUNCTION(store_check_revision);
+STORE_FUNCTION(store_history_floor);
+STORE_FUNCTION(store_retention);
 
-/* Lock the history against truncation, and return its bounds. */
-static AppliedPosition
-hold_history(void)
+#define GONE_HINT \
+	"Kinds listed in store.retention go back further if you pass the argument \"kind\". To keep more history, call store.retain()."
+
+typedef struct Bounds
 {
-	AppliedPosition position = state_machine_position(GetActiveSnapshot());
+	AppliedPosition position;
+	HistoryStart start;			/* its time is infinity unless a retained kind is read */
+} Bounds;
 
-	/* TRUNCATE ignores snapshots, so an old one may have lost rows above its floor. */
-	if (!history_hold(position.floor))
-		position.floor = pg_atomic_read_u64(&progress->history_gone);
-	api_check_floor((int64) position.index, position.floor);
+static planner_hook_type prev_planner_hook = NULL;
+
+/* Return the snapshot's position, and keep it readable until the transaction ends. */
+static AppliedPosition
+hold_position(void)
+{
+	AppliedPosition position;
+
+	LockRelationOid(table_oid("raft_applied_0"), AccessShareLock);
+	LockRelationOid(table_oid("raft_applied_1"), AccessShareLock);
+	position = state_machine_position(GetActiveSnapshot());
+	if (position.index == 0 && state_machine_position(SnapshotSelf).index > 1)
+		ereport(ERROR,
+				(errcode(ERRCODE_STORE_GONE),
+				 errmsg("snapshot is too old to read the history"),
+				 errhint("Start a new transaction.")));
 	return position;
 }
 
-/* Return the time of the first event at or after a revision, or infinity. */
-static TimestampTz
-first_event_time(uint64 from)
+/* Lock the history against truncation, and return the bounds for a kind, or for all. */
+static Bounds
+hold_history(const char *kind)
 {
-	int64		first = PG_INT64_MAX;
-	TimestampTz at = DT_NOEND;
+	Bounds		bounds = {hold_position()};
+	bool		is_intact = history_hold(bounds.position.floor);
 
-	for (int i = 0; i < 2 * HISTORY_SEGMENTS; i++)
-	{
-		bool		keys = i >= HISTORY_SEGMENTS;
-		Oid			segment = segment_oid(keys ? "key_events" : "events", i % HISTORY_SEGMENTS);
-		TableReader reader;
-
-		table_reader_open_at(&reader, segment, GetActiveSnapshot(), from);
-		if (table_reader_next(&reader, ForwardScanDirection) &&
-			DatumGetInt64(reader.slot->tts_values[0]) < first)
-		{
-			first = DatumGetInt64(reader.slot->tts_values[0]);
-			at = DatumGetTimestampTz(reader.slot->tts_values[keys ? KEY_EVENTS_AT : EVENTS_AT]);
-		}
-		table_reader_close(&reader);
-	}
-	return at;
+	/* TRUNCATE ignores snapshots, so an old one may have lost rows above its floor. */
+	if (!is_intact)
+		bounds.position.floor = pg_atomic_read_u64(&progress->history_gone);
+	api_check_floor((int64) bounds.position.index, bounds.position.floor);
+	if (!is_intact || kind == NULL ||
+		!retention_start(GetActiveSnapshot(), bytes_from_string(kind), &bounds.start))
+		bounds.start = (HistoryStart) {bounds.position.floor, DT_NOEND};
+	return bounds;
 }
 
 /* Return the time of the first applied command in the Raft log from the floor on, or infinity. */
@@ -98,24 +116,27 @@ first_command_time(const AppliedPosition *position)
  * After an idle period, all earlier events may be gone, and only the Raft log can tell.
  */
 static TimestampTz
-start_time(const AppliedPosition *position)
+start_time(const Bounds *bounds)
 {
-	TimestampTz bounds[] = {
-		first_event_time(position->floor),
-		first_event_time(position->floor + 1) - 1,
-		first_command_time(position)
+	HistoryStart purged = retention_purged(GetActiveSnapshot());
+	TimestampTz times[] = {
+		bounds->start.at,
+		purged.floor == bounds->position.floor ? purged.at : DT_NOEND,
+		retention_revision_time(GetActiveSnapshot(), bounds->position.floor, 0),
+		first_command_time(&bounds->position)
 	};
 	TimestampTz start = GetCurrentStatementStartTimestamp();
 
-	for (int i = 0; i < lengthof(bounds); i++)
-		start = Min(start, bounds[i]);
+	for (int i = 0; i < lengthof(times); i++)
+		start = Min(start, times[i]);
 	return start;
 }
 
 static int64
-revision_at(const AppliedPosition *position, TimestampTz at)
+revision_at(const Bounds *bounds, TimestampTz at)
 {
-	TimestampTz start = start_time(position);
+	TimestampTz start = start_time(bounds);
+	uint64		newest = bounds->position.index;
 	uint64		revision = 0;
 
 	if (at < start)
@@ -123,18 +144,18 @@ revision_at(const AppliedPosition *position, TimestampTz at)
 				(errcode(ERRCODE_STORE_GONE),
 				 errmsg("time \"%s\" is before the retained history", timestamptz_to_str(at)),
 				 errdetail("The history begins at %s.", timestamptz_to_str(start)),
-				 errhint("Use store.history_start() or a later time. To keep more history, raise store.history_retention and store.history_size.")));
+				 errhint(GONE_HINT)));
 	if (at == start)
-		return (int64) position->floor;
+		return (int64) bounds->start.floor;
 
 	/* Searching bit by bit probes the same revisions on every member, whatever its lag. */
 	at = Min(at, DT_NOEND - 1);
-	for (uint64 bit = pg_prevpower2_64(position->index | 1); bit > 0; bit >>= 1)
+	for (uint64 bit = pg_prevpower2_64(newest | 1); bit > 0; bit >>= 1)
 	{
 		uint64		probe = revision | bit;
 
-		if (probe <= position->floor ||
-			(probe <= position->index && first_event_time(probe) <= at))
+		if (probe <= bounds->start.floor ||
+			(probe <= newest && retention_event_time(GetActiveSnapshot(), probe, 0) <= at))
 			revision = probe;
 	}
 	return (int64) revision;
@@ -143,44 +164,112 @@ revision_at(const AppliedPosition *position, TimestampTz at)
 Datum
 store_history_start(PG_FUNCTION_ARGS)
 {
-	AppliedPosition position = hold_history();
+	Bounds		bounds = hold_history(api_optional_text(fcinfo, 0));
 
-	PG_RETURN_TIMESTAMPTZ(start_time(&position));
+	PG_RETURN_TIMESTAMPTZ(start_time(&bounds));
 }
 
 Datum
 store_revision_at(PG_FUNCTION_ARGS)
 {
-	AppliedPosition position = hold_history();
+	Bounds		bounds = hold_history(api_optional_text(fcinfo, 1));
 
-	PG_RETURN_INT64(revision_at(&position, PG_GETARG_TIMESTAMPTZ(0)));
+	if (PG_ARGISNULL(0))
+		PG_RETURN_NULL();
+	PG_RETURN_INT64(revision_at(&bounds, PG_GETARG_TIMESTAMPTZ(0)));
 }
 
 Datum
 store_revision_since(PG_FUNCTION_ARGS)
 {
-	AppliedPosition position = hold_history();
+	Bounds		bounds = hold_history(api_optional_text(fcinfo, 1));
 
 	api_check_argument(fcinfo, 0, "since");
-	if (position.floor == 0 && PG_GETARG_TIMESTAMPTZ(0) < start_time(&position))
+	if (TIMESTAMP_IS_NOEND(PG_GETARG_TIMESTAMPTZ(0)))
+		PG_RETURN_INT64((int64) bounds.position.index);
+	if (bounds.start.floor == 0 && PG_GETARG_TIMESTAMPTZ(0) < start_time(&bounds))
 		PG_RETURN_INT64(0);
-	PG_RETURN_INT64(revision_at(&position, PG_GETARG_TIMESTAMPTZ(0)));
+	PG_RETURN_INT64(revision_at(&bounds, PG_GETARG_TIMESTAMPTZ(0)));
 }
 
 Datum
 store_check_revision(PG_FUNCTION_ARGS)
 {
-	AppliedPosition position = hold_history();
+	Bounds		bounds = hold_history(api_optional_text(fcinfo, 1));
 	int64		revision;
 
 	api_check_argument(fcinfo, 0, "revision");
 	revision = api_check_number(PG_GETARG_INT64(0), "revision");
-	api_check_floor(revision, position.floor);
-	if ((uint64) revision > position.index)
+	if ((uint64) revision < bounds.start.floor)
+		ereport(ERROR,
+				(errcode(ERRCODE_STORE_GONE),
+				 errmsg("revision " INT64_FORMAT " is before the retained history", revision),
+				 errdetail("The history begins at " UINT64_FORMAT ".", bounds.start.floor),
+				 errhint(GONE_HINT)));
+	if ((uint64) revision > bounds.position.index)
 		ereport(ERROR,
 				(errcode(ERRCODE_STORE_TOO_NEW),
 				 errmsg("revision " INT64_FORMAT " is not visible yet", revision),
-				 errdetail("This statement sees revisions up to " UINT64_FORMAT ".", position.index),
+				 errdetail("This statement sees revisions up to " UINT64_FORMAT ".",
+						   bounds.position.index),
 				 errhint("Call store.wait_for() in an earlier transaction.")));
 	PG_RETURN_BOOL(true);
+}
+
+Datum
+store_history_floor(PG_FUNCTION_ARGS)
+{
+	PG_RETURN_INT64((int64) hold_position().floor);
+}
+
+Datum
+store_retention(PG_FUNCTION_ARGS)
+{
+	List	   *kinds = retention_kinds(GetActiveSnapshot());
+	ListCell   *cell;
+
+	InitMaterializedSRF(fcinfo, 0);
+	foreach(cell, kinds)
+	{
+		const RetainedKind *kind = lfirst(cell);
+		Bounds		bounds = hold_history(kind->name.data);
+		Interval	duration = {
+			.day = (int32) (kind->seconds / SECS_PER_DAY),
+			.time = kind->seconds % SECS_PER_DAY * USECS_PER_SEC
+		};
+		Row			row = {0};
+
+		row_put_text(&row, kind->name.data);
+		row_put(&row, IntervalPGetDatum(&duration), !kind->has_rule);
+		row_put_bigint(&row, kind->max_bytes);
+		row_put_bigint(&row, kind->range.n_bytes);
+		row_put_time(&row, start_time(&bounds));
+		row_put_bigint(&row, bounds.start.floor);
+		row_store(fcinfo, &row);
+	}
+	return (Datum) 0;
+}
+
+/*
+ * Compiling the scans of all segments takes seconds and saves nothing.  store.objects_at()
+ * cannot have a SET clause, which would prevent inlining, so recognize it by its view.
+ */
+static PlannedStmt *
+plan_without_jit(Query *parse, const char *text, int options, ParamListInfo params)
+{
+	PlannedStmt *plan = (prev_planner_hook ? prev_planner_hook : standard_planner)
+		(parse, text, options, params);
+
+	if (plan->jitFlags != PGJIT_NONE &&
+		list_member_oid(plan->relationOids,
+						get_relname_relid("key_history", get_namespace_oid(STORE_SCHEMA, true))))
+		plan->jitFlags = PGJIT_NONE;
+	return plan;
+}
+
+void
+history_hook_init(void)
+{
+	prev_planner_hook = planner_hook;
+	planner_hook = plan_without_jit;
 }

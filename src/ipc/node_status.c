@@ -78,6 +78,7 @@ status_reset_progress(void)
 	pg_atomic_write_u64(&progress->last_event, 0);
 	pg_atomic_write_u64(&progress->floor, 0);
 	pg_atomic_write_u64(&progress->history_gone, 0);
+	pg_atomic_write_u64(&progress->purged, 0);
 	for (int i = 0; i < lengthof(progress->history_complete); i++)
 		pg_atomic_write_u64(&progress->history_complete[i], 0);
 	pg_atomic_write_u64(&progress->answered_index, PG_UINT64_MAX);

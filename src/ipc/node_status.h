@@ -203,6 +203,7 @@ typedef struct SharedProgress
 	 */
 	pg_atomic_uint64 floor;
 	pg_atomic_uint64 history_gone;
+	pg_atomic_uint64 purged;	/* highest revision given to store.compact() */
 
 	/* By HistoryKind: all events from this index on are present; 0: unknown. */
 	pg_atomic_uint64 history_complete[2];

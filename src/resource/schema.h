@@ -33,6 +33,9 @@
 #define SCHEMA_VERSION		"v1"
 #define SCHEMA_KIND			"ResourceSchema"
 
+/* A rule of store.retain(); see storage/retention.h. */
+#define RETENTION_KIND		"HistoryRetention"
+
 /* What else is registered for a kind; no part of the rules (api/admission.h). */
 #define ADMISSION_KIND		"ResourceAdmission"
 #define DEFINITION_GROUP	"apiextensions.k8s.io"

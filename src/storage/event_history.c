@@ -41,6 +41,9 @@
 /* The size of the current segment is looked up once in so many batches. */
 #define BATCHES_PER_LOOK	16
 
+/* Rows that one call of history_purge() deletes. */
+#define PURGE_ROWS	1000
+
 typedef struct History
 {
 	const char *table;
@@ -242,6 +245,14 @@ history_is_waste(uint64 floor)
 	return find_waste(floor) != NULL;
 }
 
+static void
+note_gone(HistoryKind kind, uint64 upto)
+{
+	if (upto > pg_atomic_read_u64(&progress->history_gone))
+		pg_atomic_write_u64(&progress->history_gone, upto);
+	history_note_gap(kind, upto);
+}
+
 void
 history_sweep(uint64 floor)
 {
@@ -252,11 +263,51 @@ history_sweep(uint64 floor)
 
 		if (!is_waste(history, segment, floor) || !segment_lock(segment))
 			continue;
-		if (segment->last > pg_atomic_read_u64(&progress->history_gone))
-			pg_atomic_write_u64(&progress->history_gone, segment->last);
-		history_note_gap((HistoryKind) (i / HISTORY_SEGMENTS), segment->last);
+		note_gone((HistoryKind) (i / HISTORY_SEGMENTS), segment->last);
 		segment_empty(&history->ring, segment);
 	}
+}
+
+static void
+delete_oldest(Segment *segment, uint64 upto)
+{
+	TableWriter *writer = table_writer_open(segment->table, RowExclusiveLock);
+	TableReader reader;
+
+	table_reader_open_at(&reader, segment->table, NULL, segment->first);
+	for (int n = 0;; n++)
+	{
+		if (!table_reader_next(&reader, ForwardScanDirection))
+		{
+			segment->first = segment->last = 0;
+			break;
+		}
+		segment->first = DatumGetInt64(reader.slot->tts_values[0]);
+		if (segment->first > upto || n == PURGE_ROWS)
+			break;
+		table_writer_delete(writer, &reader.slot->tts_tid);
+	}
+	table_reader_close(&reader);
+	table_writer_close(writer);
+}
+
+bool
+history_purge(uint64 revision)
+{
+	for (int i = 0; i < lengthof(histories); i++)
+	{
+		Segment    *segment = segment_ring_after(&histories[i].ring, 0);
+
+		if (segment == NULL || segment->first > revision)
+			continue;
+		note_gone((HistoryKind) i, Min(segment->last, revision));
+		if (segment->last <= revision && segment_lock(segment))
+			segment_empty(&histories[i].ring, segment);
+		else
+			delete_oldest(segment, revision);
+		return true;
+	}
+	return false;
 }
 
 static Size

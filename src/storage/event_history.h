@@ -93,6 +93,12 @@ extern bool history_is_waste(uint64 floor);
 extern void history_sweep(uint64 floor);
 
 /*
+ * Remove a batch of the events at or below a revision, which is not above the floor, even from
+ * segments in use.  Returns false if there were none.
+ */
+extern bool history_purge(uint64 revision);
+
+/*
  * Return a segment that could not be emptied, because sessions use it, while
  * the history has grown to a multiple of store.history_size; InvalidOid if
  * there is none.

@@ -574,6 +574,22 @@ log_store_compact(uint64 up_to, uint64 *base_term)
 	return base_index;
 }
 
+uint64
+log_store_seal(uint64 index)
+{
+	for (int i = 0; i < RAFT_LOG_SEGMENTS; i++)
+	{
+		const Segment *segment = &raft_log.ring.segments[i];
+
+		if (segment->first == 0 || index < segment->first || index > segment->last)
+			continue;
+		if (segment == current_segment())
+			(void) segment_ring_move_on(&raft_log.ring);
+		return segment->last;
+	}
+	return 0;
+}
+
 Oid
 log_store_oldest(void)
 {

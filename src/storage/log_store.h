@@ -116,6 +116,12 @@ extern uint64 log_store_compact(uint64 up_to, uint64 *base_term);
  */
 extern uint64 log_store_overflow(int times);
 
+/*
+ * Stop appending to the segment that holds an entry, if another one is clean, and return that
+ * segment's last index.  Returns 0 if the entry is gone.
+ */
+extern uint64 log_store_seal(uint64 index);
+
 /* Return the segment that is to be emptied next. */
 extern Oid	log_store_oldest(void);
 

@@ -17,6 +17,7 @@
 #include "catalog/pg_type.h"
 #include "common/compat.h"
 #include "executor/spi.h"
+#include "ipc/copy_status.h"
 #include "storage/cluster_data.h"
 #include "storage/event_history.h"
 #include "storage/key_identity.h"
@@ -28,6 +29,8 @@
 #include "parser/parse_relation.h"
 #include "storage/table_shape.h"
 #include "storage/lmgr.h"
+#include "storage/retention.h"
+#include "storage/segment_ring.h"
 #include "storage/table_writer.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
@@ -108,6 +111,41 @@ state_copy_clear(void)
 	}
 }
 
+List *
+state_copy_tables(void)
+{
+	List	   *tables = NIL;
+
+	for (int part = 0; part < lengthof(parts); part++)
+	{
+		if (has_tables(part))
+			tables = lappend_oid(tables, table_oid(parts[part].staging));
+	}
+	return tables;
+}
+
+bool
+state_copy_discard(void)
+{
+	List	   *tables = state_copy_tables();
+	Size		n_bytes = 0;
+	CopyReceived received;
+	ListCell   *cell;
+
+	foreach(cell, tables)
+	{
+		if (!segment_lock(&(Segment) {.table = lfirst_oid(cell)}))
+			return false;
+		n_bytes += segment_size(lfirst_oid(cell));
+	}
+
+	/* The copy worker announces itself before it touches the tables. */
+	copy_received(&received);
+	if (received.phase == COPY_IDLE && n_bytes > 0)
+		state_copy_clear();
+	return received.phase == COPY_IDLE;
+}
+
 uint64
 state_copy_load(StatePart part, copy_data_source_cb source)
 {
@@ -169,10 +207,14 @@ digest_of_row(StatePart part, const Datum *values, const bool *isnull)
 	return part == STATE_KEYS ? key_store_row_digest(values, isnull) : 0;
 }
 
-/* Move a staging table's rows in the order in which they came.  Returns what they add up to. */
+/*
+ * Move a staging table's rows in the order in which they came.  Returns what they add up to.
+ * Events at or below the floor are those retained by kind.
+ */
 static uint64
-move_rows(StatePart part)
+move_rows(StatePart part, uint64 floor)
 {
+	HistoryKind history = part == STATE_EVENTS ? HISTORY_OF_RESOURCES : HISTORY_OF_KEYS;
 	Relation	target = table_open_existing(table_oid(parts[part].target), AccessShareLock);
 	TableWriter *writer = part >= STATE_EVENTS ? NULL :
 		table_writer_open(RelationGetRelid(target), RowExclusiveLock);
@@ -203,11 +245,14 @@ move_rows(StatePart part)
 		digest += digest_of_row(part, values, isnull);
 		MemoryContextSwitchTo(caller);
 
-		if (writer != NULL)
-			table_writer_insert(writer, values, isnull);
+		if (part >= STATE_EVENTS && (uint64) DatumGetInt64(values[0]) > floor)
+			history_add(history, values, isnull);
 		else
-			history_add(part == STATE_EVENTS ? HISTORY_OF_RESOURCES : HISTORY_OF_KEYS,
-						values, isnull);
+		{
+			if (writer == NULL)
+				writer = table_writer_open(table_oid(retention_table(history)), RowExclusiveLock);
+			table_writer_insert(writer, values, isnull);
+		}
 		if (++n_rows % BATCH_ROWS == 0)
 			history_end();
 	}
@@ -231,6 +276,8 @@ state_copy_install(const AppliedPosition *position)
 		if (has_tables(part))
 			execute(psprintf("DELETE FROM " STORE_SCHEMA ".%s", parts[part].target));
 	}
+	for (int i = 0; i < list_length(retention_tables()); i++)
+		execute(psprintf("DELETE FROM " STORE_SCHEMA ".%s", retention_table((HistoryKind) i)));
 	CommandCounterIncrement();
 
 	/* Backwards, because the cluster data say by which rules keys are identified. */
@@ -239,7 +286,7 @@ state_copy_install(const AppliedPosition *position)
 		if (part == STATE_KEYS)
 			key_identity_open();
 		if (has_tables(part))
-			digest += move_rows((StatePart) part);
+			digest += move_rows((StatePart) part, position->floor);
 	}
 	digest += state_machine_auxiliary_digest(SnapshotSelf);
 	if (digest != position->digest)
@@ -253,7 +300,7 @@ state_copy_install(const AppliedPosition *position)
 
 	history_open();
 	for (int part = STATE_EVENTS; part < N_STATE_PARTS; part++)
-		(void) move_rows((StatePart) part);
+		(void) move_rows((StatePart) part, position->floor);
 
 	state_machine_move_to(position);
 	CommandCounterIncrement();

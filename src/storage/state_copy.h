@@ -38,6 +38,12 @@ extern const char *state_copy_query(StatePart part);
 /* Empty the staging tables. */
 extern void state_copy_clear(void);
 
+/* Do the same without waiting; false if a session or an incoming Raft snapshot uses them. */
+extern bool state_copy_discard(void);
+
+/* Return their OIDs. */
+extern List *state_copy_tables(void);
+
 /*
  * Fill one of them from COPY data in binary format that the callback delivers.
  * Returns the number of rows.

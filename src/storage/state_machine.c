@@ -33,6 +33,7 @@
 #include "resource/resource.h"
 #include "storage/tid_cache.h"
 #include "storage/lmgr.h"
+#include "storage/retention.h"
 #include "storage/segment_ring.h"
 #include "storage/suspects.h"
 #include "storage/table_writer.h"
@@ -168,7 +169,7 @@ state_machine_tables(void)
 	}
 	if (cluster_data_exists())
 		tables = lappend_oid(tables, table_oid("cluster_data"));
-	return tables;
+	return list_concat(tables, retention_tables());
 }
 
 void
@@ -293,6 +294,7 @@ state_machine_forget_applied(void)
 {
 	for (int i = 0; i < lengthof(marks_tables); i++)
 		table_truncate(marks_tables[i]);
+	retention_truncate();
 	marks_table = 0;
 	n_marks = 0;
 	floor_index = chain = digest = key_revision = key_floor = 0;
@@ -718,6 +720,9 @@ compact(const Command *command, uint64 index, Outcome *outcome)
 		return;
 	}
 	outcome->op = OUTCOME_NOOP;
+	if (machine.resources != NULL)
+		table_writer_flush(machine.resources);
+	retention_compact(command, floor_index);
 	if (Min(revision, key_revision) > floor_index)
 		key_tombstones_add(command->version, (int64) Min(key_floor, floor_index), (int64) revision);
 	if (revision > floor_index)

@@ -8,6 +8,8 @@
  * is kept is made anew when they change, for it depends on store.events by the one
  * policy that store.states has itself.
  *
+ * The tables of retained history borrow their policies in the same way.
+ *
  * Copyright (c) 2026, store contributors
  *
  *-------------------------------------------------------------------------
@@ -33,6 +35,17 @@
 static row_security_policy_hook_type prev_permissive_hook = NULL;
 static row_security_policy_hook_type prev_restrictive_hook = NULL;
 
+static const struct
+{
+	const char *table;
+	const char *source;
+}			borrowers[] = {
+	{"states", "events"},
+	{"retained_events", "events"},
+	{"retained_states", "events"},
+	{"retained_key_events", "key_events"}
+};
+
 /* Return where the columns of events are in states, which has "previous" for "object". */
 static AttrMap *
 map_columns(Relation events, Oid states)
@@ -44,7 +57,9 @@ map_columns(Relation events, Oid states)
 	{
 		const char *name = NameStr(TupleDescAttr(desc, i)->attname);
 
-		map->attnums[i] = get_attnum(states, strcmp(name, "object") == 0 ? "previous" : name);
+		map->attnums[i] = get_attnum(states, name);
+		if (map->attnums[i] == InvalidAttrNumber && strcmp(name, "object") == 0)
+			map->attnums[i] = get_attnum(states, "previous");
 	}
 	return map;
 }
@@ -73,15 +88,21 @@ static List *
 policies_of_states(CmdType command, Relation rel, bool permissive)
 {
 	List	   *policies = NIL;
+	const char *source = NULL;
 	Relation	events;
 	AttrMap    *map;
 	ListCell   *lc;
 
-	if (command != CMD_SELECT || strcmp(RelationGetRelationName(rel), "states") != 0 ||
+	for (int i = 0; i < lengthof(borrowers); i++)
+	{
+		if (strcmp(RelationGetRelationName(rel), borrowers[i].table) == 0)
+			source = borrowers[i].source;
+	}
+	if (command != CMD_SELECT || source == NULL ||
 		RelationGetNamespace(rel) != get_namespace_oid(STORE_SCHEMA, true) ||
 		!OidIsValid(get_extension_oid("store", true)))
 		return NIL;
-	events = table_open(table_oid("events"), AccessShareLock);
+	events = table_open(table_oid(source), AccessShareLock);
 	map = map_columns(events, RelationGetRelid(rel));
 	foreach(lc, events->rd_rsdesc ? events->rd_rsdesc->policies : NIL)
 	{

@@ -129,6 +129,10 @@ static const TableShape shapes[] = {
 	{"raft_copied_key_events", 0, RELKIND_RELATION, true, COLUMNS(key_events)},
 	{"cluster_data", 0, RELKIND_RELATION, false, COLUMNS(cluster_data), RELEASE_0_2},
 	{"raft_copied_cluster_data", 0, RELKIND_RELATION, true, COLUMNS(cluster_data), RELEASE_0_2},
+	{"retained_events", 0, RELKIND_RELATION, false, COLUMNS(events), RELEASE_0_2},
+	{"retained_states", 0, RELKIND_RELATION, false, COLUMNS(states), RELEASE_0_2},
+	{"retained_events_all", 0, RELKIND_RELATION, false, COLUMNS(segment), RELEASE_0_2},
+	{"retained_key_events", 0, RELKIND_RELATION, false, COLUMNS(key_events), RELEASE_0_2},
 	{"result", 0, RELKIND_COMPOSITE_TYPE, false, COLUMNS(result)}
 };
 
@@ -171,7 +175,7 @@ bool
 shape_has_index(const char *table, const char *index)
 {
 	static const char *const suffixes[] = {
-		"_pkey", "_key", "_labels", "_expiry", "_owners", "_lease", "_object", "_role"
+		"_pkey", "_key", "_labels", "_expiry", "_owners", "_lease", "_object", "_role", "_by_time"
 	};
 	size_t		length = strlen(table);
 

@@ -16,7 +16,8 @@
  *
  * etcd leases: see lease_expiry.h.
  *
- * History: every member empties the segments below the floor that was applied.
+ * History: every member empties the segments below the floor that was applied.  See also
+ * retention.h and purge.h.
  *
  * Copyright (c) 2026, store contributors
  *
@@ -33,12 +34,15 @@
 #include "ipc/raft_queue.h"
 #include "protocol/command.h"
 #include "storage/event_history.h"
+#include "storage/retention.h"
 #include "storage/state_machine.h"
 #include "utils/builtins.h"
+#include "utils/snapmgr.h"
 #include "utils/timestamp.h"
 #include "workers/garbage_collector.h"
 #include "workers/housekeeping.h"
 #include "workers/lease_expiry.h"
+#include "workers/purge.h"
 
 /*
  * Bytes of stored objects that are changed or deleted at once, and one object more: others'
@@ -227,6 +231,11 @@ resources_sleep_ms(void)
 #define LOOKS		16
 #define MAX_IDLE_MS	60000
 
+/* Compaction copies retained events, so it works off a backlog in steps of this many revisions. */
+#define BACKLOG_STEP	5000
+
+static bool retains_kinds;
+static uint64 history_tended_index;
 static uint64 history_tended_ms;
 static uint64 history_tended_floor;
 static bool history_changed = true; /* since then; or nothing is known yet */
@@ -243,7 +252,7 @@ idle_ms(void)
 static bool
 has_history(void)
 {
-	return pg_atomic_read_u64(&progress->last_event) > state_machine_floor();
+	return retains_kinds || pg_atomic_read_u64(&progress->last_event) > state_machine_floor();
 }
 
 static bool
@@ -265,12 +274,38 @@ propose_floor(uint64 floor)
 {
 	Command		command = {
 		.op = COMMAND_COMPACT,
+		.reason = REASON_GARBAGE_COLLECTOR,
 		.key = {.api_group = "", .version = "", .kind = "", .name = ""},
 		.revision = (int64) floor
 	};
 
 	(void) housekeeping_propose(&command, 0);
 	history_changed = true;		/* look again soon */
+}
+
+static void
+look_at_history(uint64 floor)
+{
+	TimestampTz now = GetCurrentTimestamp();
+	uint64		applied = pg_atomic_read_u64(&progress->applied_index);
+	uint64		n_new = history_tended_index == 0 ? 0 : applied - history_tended_index;
+	uint64		wanted = floor;
+	List	   *kinds;
+	bool		is_due;
+
+	history_tended_index = applied;
+	worker_begin("looking for history that is too old");
+	purge_look();
+	kinds = retention_kinds(SnapshotSelf);
+	retains_kinds = kinds != NIL;
+	is_due = retention_is_due(kinds, now);
+	if (has_history())
+		wanted = history_wanted_floor(floor, now);
+	worker_commit();
+	if (retains_kinds)
+		wanted = Min(wanted, floor + n_new + BACKLOG_STEP);
+	if ((wanted > floor || is_due) && status_is_leader() && status_version() != 0)
+		propose_floor(wanted);
 }
 
 static void
@@ -298,16 +333,7 @@ tend_history(bool active)
 		worker_commit();
 	}
 	history_tended_floor = floor;
-	if (has_history())
-	{
-		uint64		wanted;
-
-		worker_begin("looking for history that is too old");
-		wanted = history_wanted_floor(floor, GetCurrentTimestamp());
-		worker_commit();
-		if (wanted > floor && status_is_leader() && status_version() != 0)
-			propose_floor(wanted);
-	}
+	look_at_history(floor);
 }
 
 /* ------------------------------------------------------------------------
@@ -320,6 +346,7 @@ housekeeping_tend(bool active)
 {
 	garbage_tend();
 	tend_history(active);
+	purge_tend();
 	tend_resources();
 	lease_expiry_tend();
 }
@@ -328,7 +355,7 @@ long
 housekeeping_sleep_ms(void)
 {
 	long		times[] = {history_sleep_ms(), resources_sleep_ms(), lease_expiry_sleep_ms(),
-	garbage_sleep_ms()};
+	purge_sleep_ms(), garbage_sleep_ms()};
 	long		shortest = -1;
 
 	for (int i = 0; i < lengthof(times); i++)

@@ -49,6 +49,7 @@
 #include "transport/transport.h"
 #include "replication/ready.h"
 #include "utils/memutils.h"
+#include "workers/purge.h"
 
 /* What one iteration takes from the queue before it looks at the clock again. */
 #define MAX_RECORDS	4096
@@ -647,15 +648,20 @@ compact_log(void)
 {
 	uint64		base_term;
 	uint64		base_index;
+	uint64		up_to;
 
 	if (worker.now_ms - worker.compacted_ms < COMPACT_MS)
 		return;
 	worker.compacted_ms = worker.now_ms;
-	if (!log_store_is_crowded() && !disk_health_is_low())
+	up_to = purge_log_index(worker.now_ms);
+	up_to = copy_held_index() != 0 ? 0 : Min(up_to, worker.applied_index);
+	if (log_store_is_crowded() || disk_health_is_low())
+		up_to = Max(up_to, find_unneeded_log());
+	else if (up_to == 0)
 		return;
 
 	worker_begin("emptying log segments");
-	base_index = log_store_compact(find_unneeded_log(), &base_term);
+	base_index = log_store_compact(up_to, &base_term);
 	if (base_index == 0 && disk_health_is_low())
 		lock_conflict_stop_users(log_store_oldest());
 	worker_commit();

@@ -221,6 +221,7 @@ my @calls = (
 	q{SELECT store.objects_at(4), store.objects_at(pg_catalog.now()), store.objects_at('now'),
 		store.revision_at('now'), store.quantity('500m')},
 	'SELECT store.changes(store.history_start())',
+	q{SELECT store.retain('Pod', '1 day'); TABLE store.retention; SELECT store.retain('Pod', NULL)},
 	q{SELECT store.snapshot(), store_internal.etcd_snapshot('postgres')},
 	'SELECT store.check_members(), store.export_access(), store_internal.raft_probe()',
 	q{SELECT store.field('{}', '{a}'), store.field_index_ddl('Pod', '{a}')},

@@ -75,7 +75,8 @@ $wanted{functions} = expected(
 	FROM pg_proc p WHERE pronamespace = 'store'::regnamespace});
 
 my $is_public = q{relnamespace = 'store'::regnamespace AND relkind IN ('r', 'v')
-	AND relname !~ '^(raft|events|key_events|dumped)_' AND relname <> 'cluster_data'};
+	AND relname !~ '^(raft|events|key_events|dumped|retained)_|_history$'
+	AND relname <> 'cluster_data'};
 $wanted{views} = expected("SELECT 'store.' || relname FROM pg_class WHERE $is_public");
 $wanted{columns} = expected(
 	qq{

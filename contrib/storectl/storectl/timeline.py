@@ -17,10 +17,13 @@ class HistoryCatalog(Catalog):
 
     @cached_property
     def stored(self) -> list[Kind]:
-        table = "store.object_states" if self.table == "store.objects" else "store.states"
+        views = ["state_history", *(["key_history"] if self.table == "store.objects" else [])]
+        events = " UNION ALL ".join(
+            f"SELECT api_group, kind, namespace FROM store.{view}" for view in views
+        )
         rows = self.session.rows(
             'SELECT api_group AS "group", kind AS name, count(namespace) > 0 AS namespaced'
-            f" FROM {table} GROUP BY 1, 2"
+            f" FROM ({events}) AS e WHERE kind IS NOT NULL GROUP BY 1, 2"
         )
         return [Kind(**row, aliases=[plural(row["name"])], inferred=True) for row in rows]
 

@@ -57,10 +57,11 @@ my %FUNCTIONS = (
 	restore_snapshot => [ 'superuser', q{'missing', true} ],
 	export_access => [ 'peer', '', 'partly' ],
 	history_start => [ 'read', '' ], revision_at => [ 'read', 'now()' ],
-	revision_since => [ 'read', 'now()' ], check_revision => [ 'read', '1' ],
+	revision_since => [ 'read', 'now(), NULL' ], check_revision => [ 'read', '1, NULL' ],
 	objects_at => [ 'read', 'now()', 'partly' ], changes => [ 'read', 'now()', 'partly' ],
 	transitions => [ 'read', '0, 0, NULL, NULL, NULL, NULL', 'partly' ],
-	without_bookkeeping => [ 'read', q{'{}'} ], field_manager => [ 'read', q{'{}', '{}', '{}'} ],
+	changed_fields => [ 'read', q{'{}', '{}', false} ], history_floor => [ 'read', '' ],
+	retention => [ 'read', '' ], retain => [ 'admin', q{'Pod', NULL}, 'partly' ],
 	quantity => [ 'read', q{'1'} ],
 	restore_index => [ 'trigger', '' ],
 	guard => [ 'trigger', '' ], restore_policy => [ 'trigger', '' ]);

@@ -285,6 +285,8 @@ sub allow_grant
 
 	push @tables, qw(resources events states) if $grant =~ /read|write|admin/;
 	push @tables, @{ $self->{views} } if $grant =~ /monitor|admin/;
+	push @tables, qw(retained_events retained_states retained_key_events event_history
+	  state_history key_history retention) if $grant =~ /read|write|admin|keys/;
 	push @tables, qw(member_config raft_cluster_data) if $grant eq 'peer';
 	push @tables, qw(keys key_events) if $grant eq 'admin';
 	$self->allow($role, 'store', ($grant =~ /peer|write|admin/ ? 'store_internal' : ()),

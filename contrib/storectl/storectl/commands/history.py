@@ -13,7 +13,7 @@ from itertools import groupby
 from operator import itemgetter
 
 from storectl import arguments
-from storectl.database import Row, connect
+from storectl.database import Row, Session, connect
 from storectl.errors import Exit
 from storectl.output import printable, progress
 from storectl.timeline import TIME_HELP, add_target, resolve_target, resolve_time
@@ -26,7 +26,7 @@ CHANGES = """
         jsonb_pretty(old_value) AS old, jsonb_pretty(new_value) AS new,
         (to_jsonb(c) - ARRAY[CASE WHEN old_value IS NULL THEN 'old_value' END,
             CASE WHEN new_value IS NULL THEN 'new_value' END])::text AS json
-    FROM unnest(%s) AS k, store.changes(coalesce(%s, store.history_start()), %s, k, %s, %s, %s) c
+    FROM unnest(%s) AS k, store.changes(coalesce(%s, store.history_start(k)), %s, k, %s, %s, %s) c
     WHERE api_group = %s ORDER BY resource_version, ordinal, type = 'ADDED', path COLLATE "C"
 """
 
@@ -57,20 +57,29 @@ def lines(changes: list[Row], *, full: bool) -> Iterator[tuple[int, str]]:
                         yield from ((style, f"    {sign} {line}") for line in text.split("\n"))
 
 
+def has_keys(session: Session, kind: str) -> bool:
+    return bool(session.value("SELECT has_table_privilege('store.keys', 'SELECT')")) and any(
+        session.value(f"SELECT true FROM store.{table} WHERE kind = %s LIMIT 1", kind)
+        for table in ("keys", "key_history")
+    )
+
+
 def run(options: Namespace) -> Exit:
     session = connect(options)
     target = resolve_target(session, options)
     period = [resolve_time(session, text) for text in (options.since, options.until)]
+    # The plural has its own retention, which matters only if the kind is stored encrypted.
+    kinds = [k for k in target.stored_kinds if k == target.kind.name or has_keys(session, k)]
     changes = session.rows(
         CHANGES,
-        *(target.stored_kinds, *period, target.namespace, target.name),
+        *(kinds, *period, target.namespace, target.name),
         *(options.origin, target.kind.group),
     )
     if options.json:
         print("[" + ",\n ".join(change["json"] for change in changes) + "]")
         return Exit.OK
     if not changes:
-        since = period[0] or session.value("SELECT store.history_start()")
+        since = period[0] or session.value("SELECT store.history_start(%s)", target.kind.name)
         progress(f"No changes found for {target} since {since}.")
     color = options.color == "always" or (
         options.color == "auto" and sys.stdout.isatty() and not os.environ.get("NO_COLOR")

@@ -22,17 +22,17 @@ PLAN_COLUMNS = ("kind", "namespace", "name", "revision", "action")
 
 # The last state of key d.key, up to revision d.state, in which it was not terminating.
 INTACT = """
-    SELECT * FROM (SELECT * FROM store.key_events
+    SELECT * FROM (SELECT * FROM store.key_history
         WHERE key = d.key AND previous_create_revision = d.previous_create_revision
             AND previous_mod_revision <= d.state
-            AND revision > (SELECT store.revision_at(store.history_start()))
         ORDER BY revision DESC OFFSET 0) AS e, store.decode(previous_value) AS object
     WHERE object #>> '{metadata,deletionTimestamp}' IS NULL ORDER BY revision DESC LIMIT 1
 """
 
 DELETIONS = f"""
-    SELECT d.key, d.origin, i.revision - 1 AS revision, i.object ? 'unreadable' AS unreadable
-    FROM (SELECT DISTINCT ON (key) *, previous_mod_revision AS state FROM store.key_events
+    SELECT d.key, d.origin, d.kind, i.revision - 1 AS revision,
+        i.object ? 'unreadable' AS unreadable
+    FROM (SELECT DISTINCT ON (key) *, previous_mod_revision AS state FROM store.key_history
         WHERE deleted AND api_group = %s AND kind = ANY (%s) AND coalesce(namespace, '') = %s
             AND name = %s AND origin = coalesce(%s, origin)
         ORDER BY key, revision DESC) AS d
@@ -49,7 +49,7 @@ STATES = f"""
             WHEN d.previous_lease <> 0 THEN 'skip: had an etcd lease'
             WHEN i.key IS NULL THEN 'skip: terminating throughout the history'
             ELSE '{RESTORE}' END AS action
-    FROM (SELECT *, previous_mod_revision AS state FROM store.key_events
+    FROM (SELECT *, previous_mod_revision AS state FROM store.key_history
         WHERE previous_mod_revision <= %s AND revision > %s
             AND (key = %s OR origin = %s AND namespace = %s)) AS d
     LEFT JOIN LATERAL ({INTACT}) AS i ON true
@@ -60,7 +60,7 @@ STATES = f"""
 WRITE = """
     SELECT store_internal.etcd_call('KV/Txn', string_agg(head || previous_value, '' ORDER BY n))
     FROM unnest(%s, %s, %s) WITH ORDINALITY AS part (head, revision, ordinal, n)
-    LEFT JOIN store.key_events USING (revision, ordinal)
+    LEFT JOIN store.key_history USING (revision, ordinal)
     HAVING count(previous_value) = count(*)
 """
 
@@ -69,6 +69,7 @@ def configure(parser: ArgumentParser) -> None:
     add_target(parser)
     add = parser.add_argument
     add("--at", metavar="TIME", help=f"{TIME_HELP} (default: just before the deletion began)")
+    add("--partial", action="store_true", help="accept that only retained kinds are complete")
     add("--dry-run", action="store_true", help="only show the plan")
     arguments.define(parser, run, confirms=True)
 
@@ -80,7 +81,7 @@ def find_deletion(session: Session, target: Target, origin: str | None) -> Row:
     if not found:
         raise CommandError(
             f"found no deletion of {target} in the history of keys",
-            "If it is terminating, wait until it is gone."
+            "It may be terminating, or have been deleted before the retained history."
             " Restore objects that were written through SQL with store.import().",
         )
     if len(found) > 1:
@@ -95,7 +96,7 @@ def check_namespace(session: Session, origin: str, name: str, *, must_exist: boo
     live = session.value(f"SELECT store.decode(value) FROM store.keys {where}", origin, name)
     if live and live.get("metadata", {}).get("deletionTimestamp"):
         raise CommandError(f'namespace "{name}" is terminating', "Wait until it is gone.")
-    deleted = f"SELECT true FROM store.key_events {where} AND deleted"
+    deleted = f"SELECT true FROM store.key_history {where} AND deleted"
     if must_exist and not live and session.value(deleted, origin, name):
         raise CommandError(f'namespace "{name}" was deleted', "Undelete or create it first.")
 
@@ -136,13 +137,26 @@ def warn_of_missing_owners(session: Session, origin: str, states: list[Row]) -> 
             warn(f"found no owner of {name}; the garbage collector may delete it again")
 
 
+def check_complete(session: Session, revision: int, *, partial: bool) -> None:
+    """Below the compaction revision, a namespace may have had objects that left no trace."""
+    if revision >= session.value("SELECT store.revision_at(store.history_start())"):
+        return
+    query = "SELECT string_agg(kind, ', ') FROM store.retention WHERE start_revision <= %s"
+    kinds = printable(session.value(query, revision) or "none")
+    message = f"only these kinds are retained from that time: {kinds}"
+    if not partial:
+        raise CommandError(message, "Use --partial to restore what is left.")
+    warn(message)
+
+
 def make_plan(session: Session, target: Target, options: Namespace) -> list[Row]:
     deletion = find_deletion(session, target, options.origin)
     origin, revision = deletion["origin"], deletion["revision"]
     contents = target.name if target.kind.label == "namespace" else None
     check_namespace(session, origin, contents or target.namespace, must_exist=not contents)
     if options.at:
-        revision = session.value("SELECT store.revision_at(%s)", resolve_time(session, options.at))
+        at = resolve_time(session, options.at)
+        revision = session.value("SELECT store.revision_at(%s, %s)", at, deletion["kind"])
     elif revision is None:
         raise CommandError(f"the deletion of {target} began before the retained history")
     elif deletion["unreadable"]:
@@ -158,6 +172,8 @@ def make_plan(session: Session, target: Target, options: Namespace) -> list[Row]
         raise CommandError(f"the deletion of {target} began before the retained history")
     # A terminating namespace has already lost contents, so go back to before that.
     revision = min(revision, own[0]["replaced"] - 1)
+    if contents:
+        check_complete(session, revision, partial=options.partial)
     plan = owners_first(session.rows(STATES, revision, revision, deletion["key"], origin, contents))
     warn_of_missing_owners(session, origin, [s for s in plan if s["action"] == RESTORE])
     return plan

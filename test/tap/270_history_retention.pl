@@ -1,0 +1,244 @@
+# Retention by kind for both origins: answers across compaction, row security, storectl, limits,
+# member replacement, and the purge after store.compact().  HISTORY_SEED varies the workload.
+
+use strict;
+use warnings;
+
+use KeyObjects;
+use StoreCluster;
+use Storectl qw(succeeds fails);
+use Test::More;
+
+my $seed = $ENV{HISTORY_SEED} // 1;
+note("seed $seed");
+srand($seed);
+
+my %options = (steady => 1, conf => "fsync = off\nautovacuum = off");
+my $cluster = StoreCluster->new(%options);
+my $leader = $cluster->wait_for_leader;
+my ($node, $other) = $cluster->others($leader);
+KeyObjects::install($node);
+
+sub sql { my ($query) = @_; return $node->safe_psql('postgres', $query) }
+sub pick { my (@choices) = @_; return $choices[ rand @choices ] }
+
+sub raises
+{
+	my ($query, $state) = @_;
+
+	return is((StoreCluster::sqlstate($node, $query))[0], $state, "$state: $query");
+}
+
+sub eventually
+{
+	my ($query, $name) = @_;
+
+	return ok($node->poll_query_until('postgres', $query), $name);
+}
+
+# Only the leader's setting counts, so the followers keep compacted rows in their segments.
+sub set_default_retention
+{
+	my ($value) = @_;
+
+	$leader->safe_psql('postgres',
+		"ALTER SYSTEM SET store.history_retention = $value; SELECT pg_reload_conf()");
+	return;
+}
+
+sub await_compaction
+{
+	my $newest = sql(q{SELECT resource_version
+		FROM store.put(object('Tick', NULL, 't', jsonb_build_object('at', now())))});
+
+	return eventually("SELECT store_internal.history_floor() >= $newest", 'automatic compaction');
+}
+
+sql(q{CREATE ROLE operator LOGIN; CREATE ROLE writer; CREATE ROLE viewer; CREATE ROLE labeled;
+	SELECT store.grant_admin('operator'), store.grant_keys('operator', 'write'),
+		store.grant_write('writer'), store.grant_read('labeled', kind => 'None'),
+		store.grant_read('viewer'), store.grant_read('viewer', origin => NULL);
+	CREATE POLICY labeled ON store.events TO labeled USING (object ->> 'v' = 'public');
+	SET ROLE operator;
+	SELECT store.retain(k, '30 days') FROM unnest('{Namespace,Secret,Widget}'::text[]) k});
+raises("SELECT store.retain($_)", '22023')
+  for q{'pods', '1 day'}, q{'Pod', '-1 day'}, q{'Pod', '1000 years'}, q{'Pod', '1 day', '0'};
+raises(q{SELECT store.retain(NULL, '1 day')}, '22004');
+raises(q{SET ROLE writer; SELECT store.delete('HistoryRetention', 'Secret')}, '42501');
+
+sql(q{SELECT put('/r/namespaces/shop', object('Namespace', NULL, 'shop')),
+		put('/r/pods/shop/p', object('Pod', 'shop', 'p')),
+		put('/r/secrets/shop/k', object('Secret', 'shop', 'k', '{"v": "canary"}')),
+		store.put(object('Secret', 'shop', 's', '{"v": "canary"}'))});
+my $exposed = sql('SELECT now()');
+sql(q{SELECT store.put(object('Secret', 'shop', 's', '{"v": "public"}')),
+	del('/r/namespaces/shop'), del('/r/pods/shop/p'), del('/r/secrets/shop/k')});
+
+# Queries on the past, each with the answer that it had before any compaction.
+my %answers;
+my $LIST = q{SELECT md5(coalesce(string_agg((to_jsonb(o) - 'create_revision')::text, ''
+	ORDER BY origin, name), ''))};
+
+sub random_writes
+{
+	my ($count) = @_;
+	my $script = '';
+
+	for (1 .. $count)
+	{
+		my ($kind, $name) = (pick(qw(Widget Widget Pod)), pick(qw(a b)));
+		my $key = "'/r/\L${kind}s/n/k$name'";
+		my $body = sprintf q{'{"v": %d}'}, rand 1000;
+
+		$script .= sprintf "DO \$\$BEGIN PERFORM %s; END\$\$;
+			$LIST, now() FROM store.objects o WHERE kind = 'Widget';",
+		  pick(("put($key, object('$kind', 'n', 'k$name', $body))",
+				"store.put(object('$kind', 'n', '$name', $body))") x 3,
+			"del($key)", "store.delete('$kind', '$name', 'n')");
+	}
+	for (split /\n/, sql($script))
+	{
+		my ($digest, $at) = split /\|/;
+
+		$answers{"$LIST FROM store.objects_at('$at', 'Widget') o"} = $digest;
+	}
+	return;
+}
+
+sub check_answers
+{
+	my ($member, $name) = @_;
+	my @queries = sort keys %answers;
+
+	$member->safe_psql('postgres', 'SELECT store.barrier()');
+	return is($member->safe_psql('postgres', join ';', @queries),
+		join("\n", @answers{@queries}), $name);
+}
+
+random_writes(30);
+my $changes = sprintf q{SELECT * FROM store.changes('%s', '%s', 'Widget')}, $exposed,
+  sql('SELECT now()');
+$answers{$changes} = sql($changes);
+
+is(sql(q{SELECT etcd('KV/Compact', ARRAY[pb(1, max(revision))]) FROM store.key_events}),
+	1, 'an API server compacts');
+is(sql("SELECT name FROM store.objects_at('$exposed') WHERE kind = 'Pod'"),
+	'p', 'SQL still sees a kind without a rule');
+
+set_default_retention(0);
+await_compaction();
+set_default_retention(3600);
+random_writes(10);
+check_answers($_, 'answers survive compaction on ' . $_->name) for $leader, $node;
+is(sql('SELECT DISTINCT kind FROM store.retained_key_events ORDER BY 1'),
+	"Namespace\nSecret\nWidget", 'other kinds are not kept');
+for my $function (qw(revision_at objects_at changes))
+{
+	raises("SELECT * FROM store.$function('$exposed', kind => $_)", 'RS410') for 'NULL', q{'Pod'};
+}
+my $old = sql("SELECT store.revision_at('$exposed', 'Widget')");
+raises("SELECT * FROM store.$_", 'RS410') for "objects_at($old)", "watch($old, 'Widget')";
+
+# Row security
+for my $source ("objects_at('$exposed', 'Secret')", "changes('$exposed', kind => 'Secret')",
+	qw(retained_events retained_states retained_key_events))
+{
+	my $query = "SELECT count(*) > 0 FROM store.$source r WHERE r::text ~ 'canary|63616e617279';";
+
+	is(sql("$query SET ROLE viewer; $query"), "t\nf", "$source hides Secrets");
+}
+is(sql("SET ROLE viewer; $changes"), $answers{$changes}, 'a reader sees retained changes');
+is( sql(q{SET ROLE labeled;
+		SELECT old_value, new_value ->> 'v' FROM store.changes('-infinity', kind => 'Secret')}),
+	'|public', 'a policy applies to each retained state');
+is( sql(q{SET ROLE labeled; PREPARE q AS SELECT count(*) FROM store.retained_events; EXECUTE q;
+		RESET ROLE; DROP POLICY labeled ON store.events; SET ROLE labeled; EXECUTE q}),
+	"1\n0", 'cached plans follow the policies');
+
+# Plans
+my $plan = sql(q{SET ROLE viewer; SET enable_seqscan = off; SET jit = off;
+	EXPLAIN SELECT name FROM store.object_states WHERE at BETWEEN now() AND now() + '1 s'});
+like($plan, qr/\b${_}_0_by_time/, "a filter on the time uses an index of $_")
+  for qw(events key_events);
+unlike(sql('SET jit_above_cost = 0; EXPLAIN SELECT * FROM store.objects_at(now())'),
+	qr/JIT/, 'past states are read without JIT');
+unlike(sql("SET enable_sort = off; EXPLAIN SELECT * FROM store.$_, ordinal"),
+	qr/Sort  /, 'a Raft snapshot needs no sort')
+  for 'raft_events ORDER BY resource_version', 'raft_key_events ORDER BY revision';
+
+# storectl
+my @operator = ('--dsn', $node->connstr('postgres') . ' user=operator');
+like(succeeds([ 'history', @operator, qw(secret/k -n shop) ], 'history'),
+	qr/ADDED.*DELETED/s, 'the timeline includes retained changes');
+succeeds([ 'history', @operator, qw(widget/ka -n n --since), $exposed ], 'a custom kind');
+fails([ 'undelete', @operator, qw(ns/shop -y) ], 1, qr/Namespace, Secret, Widget.*--partial/s,
+	'an incomplete namespace is not restored silently');
+succeeds([ 'undelete', @operator, qw(ns/shop -y --partial --at), $exposed ], 'undelete');
+is(sql(q{SELECT name FROM store.keys WHERE key LIKE '%/shop%' ORDER BY 1}),
+	"k\nshop", 'retained kinds are restored');
+
+# Purging the first revision truncates the log, so a rebuilt member needs a Raft snapshot.
+set_default_retention(0);
+await_compaction();
+sql('SELECT store.compact(1)');
+ok($leader->poll_query_until('postgres', "SELECT first_index > $old FROM store.status"),
+	'the log is truncated');
+$other->safe_psql('postgres', q{SET store.request_timeout = '3min'; SELECT store.rejoin()});
+check_answers($other, 'a rebuilt member has the retained history');
+
+# Limits
+my $half = sql(q{SELECT bytes / 2 FROM store.retention WHERE kind = 'Widget'});
+sql("SELECT store.retain('Widget', '30 days', '$half')");
+eventually("SELECT bytes BETWEEN $half - 2000 AND $half FROM store.retention WHERE kind = 'Widget'",
+	'the size limit is enforced');
+raises($changes, 'RS410');
+my $start = sql(q{SELECT store.history_start('Widget')});
+my $LATER = q{SELECT * FROM store.changes('%s', kind => 'Widget')};
+isnt(sql(sprintf $LATER, $start), '', 'the newer changes remain');
+delete @answers{ grep { (/\('(\d[^']+)'/)[0] lt $start } keys %answers };
+check_answers($other, 'and give the same answers');
+
+sql(q{SELECT store.retain('Widget', '1 s'), store.retain('Namespace', NULL)});
+eventually(q{SELECT array_agg(DISTINCT kind) = '{Secret}' FROM (SELECT kind
+		FROM store.retained_events UNION SELECT kind FROM store.retained_key_events) AS e},
+	'expired changes and those of a removed rule are deleted');
+is(sql('SELECT kind, duration, bytes > 0 FROM store.retention'),
+	"Secret|30 days|t\nWidget|00:00:01|f", 'store.retention');
+sql(q{SELECT store.retain('Namespace', '1 day');
+	SELECT store.put('{"apiVersion": "schema.store/v1", "kind": "HistoryRetention",
+		"metadata": {"name": "Odd"}, "spec": {"seconds": 1e99, "maxBytes": []}}')});
+await_compaction();
+raises("SELECT * FROM store.objects_at('$exposed', 'Namespace')", 'RS410');
+is(sql(q{SELECT duration, max_bytes FROM store.retention WHERE kind = 'Odd'}),
+	'36500 days|1073741824', 'a malformed rule is still bounded');
+
+# Purge
+my $LEAKS = q{SELECT string_agg(relname, ' ' ORDER BY relname) FROM pg_class
+	WHERE (relnamespace = 'store'::regnamespace AND relkind = 'r' OR relname = 'pg_statistic')
+		AND CASE WHEN relkind = 'r' THEN query_to_xml(format('SELECT t::text FROM ONLY %s t',
+			oid::regclass), false, false, '')::text ~ 'canary|63616e617279' END};
+
+set_default_retention(3600);
+sql(q{SELECT store.put(object('Secret', 'shop', 's', '{"v": "canary"}')); ANALYZE store.resources;
+	SELECT store.delete('Secret', 's', 'shop'), put('/r/secrets/shop/k', 'k8s:enc:x')});
+like(sql($LEAKS), qr/^events_\d .*key_events_\d pg_statistic raft_log.*retained_key_events/,
+	'old values are in many tables');
+$other->stop('immediate');
+my $purged = sql('SELECT store.compact(store.barrier())');
+my $idle = sql('SELECT now()');
+raises("SELECT * FROM store.objects_at('$exposed', 'Secret')", 'RS410');
+sql(q{SELECT store.put(object('Secret', 'shop', 'later'))});
+$other->start;
+for my $member ($cluster->nodes)
+{
+	$member->poll_query_until('postgres', "SELECT first_index > $purged FROM store.status");
+	ok($member->poll_query_until('postgres', "SELECT ($LEAKS) IS NULL"),
+		'no table has an old value on ' . $member->name);
+}
+is(sql("SELECT name FROM store.changes('$idle')"), 'later', 'later changes remain');
+
+$node->restart;
+$cluster->wait_all_writable;
+is(sql('SELECT count(*) FROM store.verify() WHERE agrees'), 3, 'the members agree');
+
+done_testing();
