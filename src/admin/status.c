@@ -132,6 +132,7 @@ api_problem(const NodeStatus *node)
 		node->problems[PROBLEM_QUEUE],
 		node->problems[WORKER_COPY],
 		node->problems[PROBLEM_DIVERGENCE],
+		node->problems[PROBLEM_BLOAT],
 		node->problems[WORKER_ETCD],
 		endpoint_is_missing() ? "etcd clients are not served: store-etcd is not responding; see the server log" : "",
 		endpoint_refusal(),

@@ -91,8 +91,8 @@ is_of_store(int pid)
 	return false;
 }
 
-static void
-stop_holder(int pid, EndReason reason)
+void
+lock_conflict_stop(int pid, EndReason reason)
 {
 	uint64		now_ms = monotonic_ms();
 	bool		again = was_canceled(pid, now_ms);
@@ -206,7 +206,7 @@ stop_all(const List *pids, EndReason reason)
 	ListCell   *cell;
 
 	foreach(cell, pids)
-		stop_holder(lfirst_int(cell), reason);
+		lock_conflict_stop(lfirst_int(cell), reason);
 }
 
 /* Tell whether this worker has been waiting for a lock for so long. */

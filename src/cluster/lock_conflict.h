@@ -9,6 +9,7 @@
 #define STORE_LOCK_CONFLICT_H
 
 #include "common/store.h"
+#include "ipc/end_session.h"
 
 /*
  * Cancel what has held up a worker for longer than store.max_apply_delay, and end it
@@ -27,5 +28,8 @@ extern const char *lock_conflict_problem(void);
  * emptied and has been read for too long.
  */
 extern void lock_conflict_stop_users(Oid table);
+
+/* Cancel a session's statement, and at the next call end it, unless it works for the store. */
+extern void lock_conflict_stop(int pid, EndReason reason);
 
 #endif							/* STORE_LOCK_CONFLICT_H */

@@ -36,6 +36,7 @@ int			store_request_timeout = 5000;
 int			store_read_consistency = READ_LINEARIZABLE;
 int			store_max_object_size = 1536;
 int			store_max_apply_delay = 2000;
+int			store_max_bloat = 4194304;
 int			store_etcd_token_ttl = 3600;
 int			store_etcd_max_txn_ops = ETCD_DEFAULT_TXN_OPS;
 int			store_etcd_max_request_bytes = ETCD_DEFAULT_REQUEST;
@@ -146,6 +147,9 @@ static const struct
 	{"store.max_apply_delay", "How long a worker of the store waits for a lock before its holder is canceled.",
 	"A session that keeps the notification queue full for this long is terminated.",
 	&store_max_apply_delay, 2000, 10, INT_MAX, PGC_SIGHUP, GUC_UNIT_MS},
+	{"store.max_bloat", "Size of the dead rows in the store's tables that one transaction may retain.",
+	"A transaction that retains more is canceled. -1 means no limit.",
+	&store_max_bloat, 4194304, -1, INT_MAX, PGC_SIGHUP, GUC_UNIT_KB},
 	{"store.inbox_size", "Shared memory for requests and messages queued for the raft worker.",
 	NULL, &store_inbox_size, MIN_INBOX_KB, 4 * STORE_MAX_OBJECT_KB, 1048576, PGC_POSTMASTER,
 	GUC_UNIT_KB, check_inbox_size},

@@ -47,6 +47,10 @@ static const struct
 		"The session kept the store from emptying tables of its history or log, which had grown far beyond their limit.",
 		"Read in short transactions, or raise store.history_size."
 	},
+	[END_RETAINS_DEAD_ROWS] = {
+		"The transaction prevented the removal of more than store.max_bloat of dead rows from the store's tables.",
+		"Use shorter transactions, run reports on a standby, or raise store.max_bloat."
+	},
 	[END_MAY_NOT_LISTEN] = {
 		"The session listened to a channel of the store to which its role may not listen any more.",
 		"Use store.watch(), which returns what the role may read."

@@ -18,6 +18,7 @@ typedef enum EndReason
 	END_NO_REASON,
 	END_BLOCKS_WORKER,			/* holds a lock that a worker waits for */
 	END_BLOCKS_CLEANING,		/* reads what is to be emptied, for too long */
+	END_RETAINS_DEAD_ROWS,		/* more than store.max_bloat */
 	END_MAY_NOT_LISTEN,			/* lost the right to a channel of the store */
 	END_FILLS_QUEUE,			/* listens, and does not read notifications */
 	N_END_REASONS

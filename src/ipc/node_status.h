@@ -40,6 +40,7 @@ enum
 	PROBLEM_QUEUE = N_WORKERS,	/* of the notification queue; notify worker */
 	PROBLEM_DISK,				/* raft worker */
 	PROBLEM_DIVERGENCE,			/* members whose state differs; raft worker */
+	PROBLEM_BLOAT,				/* what holds back VACUUM; apply worker */
 	PROBLEM_MEMBER_CHECK,		/* all findings of admin/member_check.c */
 	PROBLEM_GRANTS,				/* of those, why this member is not ready */
 	PROBLEM_KEY_GRANTS,			/* of those, why it is not ready for etcd clients */

@@ -34,6 +34,7 @@
 
 #include "storage/table_writer.h"
 
+#include "access/detoast.h"
 #include "access/genam.h"
 #include "access/heapam.h"
 #include "access/htup_details.h"
@@ -90,6 +91,8 @@ struct TableWriter
 	IndexScanDesc scan;
 	TupleTableSlot *slots[MAX_GATHERED_ROWS];	/* the last field: not zeroed */
 };
+
+static uint64 dead_bytes;
 
 static void
 report_dropped(void)
@@ -437,6 +440,36 @@ table_writer_settle(TupleTableSlot *slot)
 		CommandCounterIncrement();
 }
 
+uint64
+table_writer_dead_bytes(void)
+{
+	return dead_bytes;
+}
+
+/* Count a row that is about to be replaced or deleted, with its TOAST values. */
+static void
+count_dead_row(TableWriter *writer, ItemPointer tid)
+{
+	TupleDesc	desc = RelationGetDescr(writer->rel);
+	HeapTupleData row = {.t_self = *tid};
+	Buffer		buffer;
+
+	if (writer->rel->rd_tableam != GetHeapamTableAmRoutine() ||
+		!heap_fetch(writer->rel, SnapshotAny, &row, &buffer, false))
+		return;
+	dead_bytes += row.t_len;
+	for (int i = 0; i < desc->natts && HeapTupleHasExternal(&row); i++)
+	{
+		bool		isnull;
+		Datum		value = heap_getattr(&row, i + 1, desc, &isnull);
+
+		if (!isnull && TupleDescAttr(desc, i)->attlen == -1 &&
+			VARATT_IS_EXTERNAL(DatumGetPointer(value)))
+			dead_bytes += toast_datum_size(value);
+	}
+	ReleaseBuffer(buffer);
+}
+
 bool
 table_writer_update(TableWriter *writer, ItemPointer tid,
 					Datum *values, bool *isnull)
@@ -451,6 +484,7 @@ table_writer_update(TableWriter *writer, ItemPointer tid,
 	fill_slot(writer, writer->changed, values, isnull);
 
 	oldcontext = MemoryContextSwitchTo(GetPerTupleMemoryContext(estate));
+	count_dead_row(writer, tid);
 	simple_table_tuple_update(writer->rel, tid, writer->changed,
 							  GetActiveSnapshot(), &update_indexes);
 	if (update_indexes != TU_None)
@@ -467,6 +501,7 @@ void
 table_writer_delete(TableWriter *writer, ItemPointer tid)
 {
 	table_writer_flush(writer);
+	count_dead_row(writer, tid);
 	simple_table_tuple_delete(writer->rel, tid, GetActiveSnapshot());
 }
 

@@ -27,6 +27,7 @@
 
 #include "access/htup_details.h"
 #include "catalog/pg_type.h"
+#include "cluster/bloat.h"
 #include "cluster/lock_conflict.h"
 #include "common/clock.h"
 #include "common/compat.h"
@@ -349,13 +350,14 @@ housekeeping_tend(bool active)
 	purge_tend();
 	tend_resources();
 	lease_expiry_tend();
+	bloat_tend();
 }
 
 long
 housekeeping_sleep_ms(void)
 {
 	long		times[] = {history_sleep_ms(), resources_sleep_ms(), lease_expiry_sleep_ms(),
-	purge_sleep_ms(), garbage_sleep_ms()};
+	purge_sleep_ms(), garbage_sleep_ms(), bloat_sleep_ms()};
 	long		shortest = -1;
 
 	for (int i = 0; i < lengthof(times); i++)

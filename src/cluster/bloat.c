@@ -1,0 +1,182 @@
+/*-------------------------------------------------------------------------
+ *
+ * bloat.c
+ *	  Report and bound the dead rows that long transactions retain.
+ *
+ * A holder is anything that keeps PostgreSQL from removing dead rows: a snapshot in
+ * this database, a transaction ID in any database, a replication slot, or a standby's
+ * feedback.  It is charged with the rows that the apply worker has replaced or deleted
+ * since it first saw that holder.  The age of an xmin would blame the wrong sessions,
+ * because one old transaction ID is the xmin of every new snapshot.  Table growth
+ * would count inserts.
+ *
+ * Only sessions are stopped.  Rolling back a prepared transaction or dropping a slot
+ * loses data, so that is left to the operator.
+ *
+ * The charges are private to the apply worker, and restart from zero with it.
+ *
+ * Copyright (c) 2026, store contributors
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "cluster/bloat.h"
+
+#include "cluster/lock_conflict.h"
+#include "common/clock.h"
+#include "executor/spi.h"
+#include "ipc/worker.h"
+#include "storage/table_writer.h"
+#include "utils/builtins.h"
+#include "utils/memutils.h"
+
+#define CHECK_MS	1000
+
+/* A holder is reported at half the limit, or once it has reached both of these. */
+#define REPORT_BYTES	(UINT64CONST(16) * 1024 * 1024)
+#define REPORT_MS		60000
+
+/*
+ * Each holder's identity, which changes when it releases rows; its description; and its PID if
+ * it is a session.  Transaction IDs come first, because the others may only reflect them.
+ */
+#define HOLDERS_QUERY \
+	"SELECT concat_ws(' ', pid, extract(epoch FROM xact_start), coalesce(backend_xid, backend_xmin))," \
+	"  CASE backend_type WHEN 'walsender'" \
+	"   THEN format('standby \"%s\" (process %s)', application_name, pid)" \
+	"   ELSE format('the transaction of process %s (role \"%s\", application \"%s\")'," \
+	"    pid, usename, application_name) END," \
+	"  CASE backend_type WHEN 'walsender' THEN 0 ELSE pid END, backend_xid IS NULL" \
+	" FROM pg_stat_activity" \
+	" WHERE (backend_xid IS NOT NULL OR" \
+	"   backend_xmin IS NOT NULL AND (datname IS NULL OR datname = current_database()))" \
+	"  AND backend_type <> 'parallel worker' AND pid <> pg_backend_pid()" \
+	"  AND pid NOT IN (SELECT pid FROM pg_stat_progress_vacuum)" \
+	" UNION ALL SELECT transaction::text, format('prepared transaction %L', gid), 0, false" \
+	" FROM pg_prepared_xacts" \
+	" UNION ALL SELECT concat(slot_name, ':', xmin), format('replication slot \"%s\"', slot_name)," \
+	"  0, true" \
+	" FROM pg_replication_slots WHERE xmin IS NOT NULL" \
+	" ORDER BY 4"
+
+typedef struct Holder
+{
+	char		identity[2 * NAMEDATALEN];
+	uint64		first_bytes;	/* table_writer_dead_bytes() when it was first seen */
+	uint64		first_ms;
+	uint64		exceeded_ms;	/* since when it is over the limit, or 0 */
+} Holder;
+
+/* As of the last check. */
+static Holder *holders;
+static uint64 n_holders;
+static uint64 checked_bytes;
+static uint64 checked_ms;
+
+/* Whether to check even without writes.  An earlier worker may have left a report. */
+static bool is_watching = true;
+
+static Holder
+find_holder(const char *identity)
+{
+	Holder		holder = {.first_bytes = checked_bytes, .first_ms = checked_ms};
+
+	for (uint64 i = 0; i < n_holders; i++)
+	{
+		if (strcmp(holders[i].identity, identity) == 0)
+			return holders[i];
+	}
+	strlcpy(holder.identity, identity, sizeof(holder.identity));
+	return holder;
+}
+
+static void
+query_holders(void)
+{
+	static SPIPlanPtr plan = NULL;
+
+	if (plan == NULL)
+	{
+		plan = SPI_prepare(HOLDERS_QUERY, 0, NULL);
+		(void) SPI_keepplan(plan);
+	}
+	if (SPI_execute_plan(plan, NULL, NULL, true, 0) != SPI_OK_SELECT)
+		elog(ERROR, "could not look for long transactions");
+}
+
+static char *
+column(uint64 row, int number)
+{
+	return SPI_getvalue(SPI_tuptable->vals[row], SPI_tuptable->tupdesc, number);
+}
+
+static char *
+describe(uint64 row, uint64 bytes, uint64 age_ms)
+{
+	Datum		size = DirectFunctionCall1(pg_size_pretty, Int64GetDatum((int64) bytes));
+
+	return psprintf("%s has held back cleanup for " UINT64_FORMAT " s and retains %s of dead rows",
+					column(row, 2), age_ms / 1000, TextDatumGetCString(size));
+}
+
+static void
+charge_holders(void)
+{
+	uint64		limit = store_max_bloat < 0 ? PG_UINT64_MAX : (uint64) store_max_bloat * 1024;
+	Holder	   *found = MemoryContextAlloc(TopMemoryContext, SPI_processed * sizeof(Holder));
+	const char *problem = NULL;
+	uint64		worst = 0;
+
+	is_watching = false;
+	for (uint64 i = 0; i < SPI_processed; i++)
+	{
+		Holder		holder = find_holder(column(i, 1));
+		uint64		bytes = checked_bytes - holder.first_bytes;
+		uint64		age_ms = checked_ms - holder.first_ms;
+
+		/* The delay spares sessions that have only waited for one huge deletion. */
+		if (bytes <= limit)
+			holder.exceeded_ms = 0;
+		else if (holder.exceeded_ms == 0)
+			holder.exceeded_ms = checked_ms;
+		else if (checked_ms - holder.exceeded_ms >= (uint64) store_max_apply_delay)
+			lock_conflict_stop(pg_strtoint32(column(i, 3)), END_RETAINS_DEAD_ROWS);
+
+		if (bytes > worst && (bytes > limit / 2 || (bytes > REPORT_BYTES && age_ms > REPORT_MS)))
+		{
+			worst = bytes;
+			problem = describe(i, bytes, age_ms);
+		}
+		is_watching = is_watching || bytes > 0;
+		found[i] = holder;
+	}
+	status_set_problem(PROBLEM_BLOAT, problem);
+	if (holders != NULL)
+		pfree(holders);
+	holders = found;
+	n_holders = SPI_processed;
+}
+
+long
+bloat_sleep_ms(void)
+{
+	uint64		elapsed_ms = monotonic_ms() - checked_ms;
+
+	if (!is_watching && table_writer_dead_bytes() == checked_bytes)
+		return -1;
+	return elapsed_ms < CHECK_MS ? (long) (CHECK_MS - elapsed_ms) : 0;
+}
+
+void
+bloat_tend(void)
+{
+	if (bloat_sleep_ms() != 0)
+		return;
+	checked_ms = monotonic_ms();
+	checked_bytes = table_writer_dead_bytes();
+	worker_begin("looking for long transactions");
+	SPI_connect();
+	query_holders();
+	charge_holders();
+	SPI_finish();
+	worker_commit();
+}
