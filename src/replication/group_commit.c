@@ -10,6 +10,8 @@
 #include "replication/group_commit.h"
 
 #include "ipc/listeners.h"
+#include "protocol/command.h"
+#include "replication/configuration.h"
 #include "replication/proposals.h"
 #include "ipc/read_index.h"
 #include "ipc/request.h"
@@ -24,7 +26,8 @@ static struct
 	uint64		committed_ms;	/* 0: not yet */
 	uint64		took_ms;		/* the batch before, until it was committed */
 	uint32		n_writes;
-	uint32		n_clients;		/* those, and the writes that waited for its commit */
+	uint32		n_clients;		/* how many writes the next batch waits for */
+	bool		was_gathered;	/* see is_gathered() */
 	bool		was_near;		/* it followed the batch before closely */
 }			batch;
 
@@ -44,7 +47,7 @@ group_commit_note(uint64 now_ms, uint64 term, uint64 commit_index)
 	if (batch.committed_ms == 0 && batch.last_index <= commit_index)
 	{
 		batch.committed_ms = now_ms;
-		batch.n_clients = batch.n_writes + proposals.n_waiting;
+		batch.n_clients = batch.was_gathered ? 0 : batch.n_writes + proposals.n_waiting;
 	}
 }
 
@@ -74,9 +77,29 @@ group_commit_is_due(uint64 now_ms)
 		(proposals.n_waiting >= batch.n_clients || now_ms >= wait_until());
 }
 
-void
-group_commit_proposed(uint64 now_ms, uint32 n, uint64 last_index)
+/*
+ * Tell whether all writes come from this member's etcd endpoint.  That batches them itself, and
+ * is one process: waiting for it would only keep it from working during a commit.
+ */
+static bool
+is_gathered(const LogEntry *entries, uint32 n)
 {
+	for (uint32 i = 0; i < n; i++)
+	{
+		RequestId	request;
+
+		if (command_op(entries[i].data, entries[i].length) != COMMAND_KEYS ||
+			!command_request(entries[i].data, entries[i].length, &request) ||
+			request.origin != this_node.id)
+			return false;
+	}
+	return true;
+}
+
+void
+group_commit_proposed(uint64 now_ms, const LogEntry *entries, uint32 n, uint64 last_index)
+{
+	batch.was_gathered = is_gathered(entries, n);
 	batch.was_near = batch.committed_ms == 0 ||
 		now_ms < batch.committed_ms + GROUP_COMMIT_NEAR_MS;
 	if (batch.committed_ms != 0)

@@ -26,6 +26,7 @@
 #define STORE_GROUP_COMMIT_H
 
 #include "common/store.h"
+#include "protocol/peer_message.h"
 
 #define GROUP_COMMIT_WAIT_MS	5
 
@@ -42,7 +43,8 @@ extern void group_commit_note(uint64 now_ms, uint64 term, uint64 commit_index);
 extern bool group_commit_is_due(uint64 now_ms);
 
 /* Note that a batch of n writes was proposed, and ends with last_index. */
-extern void group_commit_proposed(uint64 now_ms, uint32 n, uint64 last_index);
+extern void group_commit_proposed(uint64 now_ms, const LogEntry *entries, uint32 n,
+								  uint64 last_index);
 
 /* Tell whether the followers may wait for the next batch to learn what is committed. */
 extern bool group_commit_next_is_near(uint64 now_ms);

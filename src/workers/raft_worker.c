@@ -403,8 +403,8 @@ propose_writes(void)
 		else
 		{
 			send_queue_note_origins(worker.batch, n, worker.update.append_last);
+			group_commit_proposed(worker.now_ms, worker.batch, n, worker.update.append_last);
 			proposals_proposed(n, term);
-			group_commit_proposed(worker.now_ms, n, worker.update.append_last);
 		}
 	}
 }
