@@ -735,6 +735,8 @@ BEGIN
 			' ALTER TABLE %1$s ENABLE ROW LEVEL SECURITY, ENABLE ALWAYS TRIGGER guard,'
 			' ENABLE ALWAYS TRIGGER repack_trigger', 'store.retained_' || name);
 	END LOOP;
+	-- The apply worker locks store.resources first, so this order avoids a deadlock.
+	LOCK store.resources, store.events, store.key_events IN SHARE MODE;
 	FOR name IN SELECT unnest(ARRAY['events_' || i, 'key_events_' || i])
 		FROM generate_series(0, 7) AS i
 		UNION ALL VALUES ('retained_events_all'), ('retained_key_events')

@@ -13,6 +13,7 @@
 
 #include "access/table.h"
 #include "access/xact.h"
+#include "cluster/lock_conflict.h"
 #include "commands/extension.h"
 #include "common/compat.h"
 #include "executor/spi.h"
@@ -37,6 +38,10 @@ store_begin_update(PG_FUNCTION_ARGS)
 
 	/* Once this member has announced the new protocol version, a crash must not undo it. */
 	ForceSyncCommit();
+
+	/* Indexing the history can take longer than store.max_apply_delay. */
+	if (!is_new)
+		lock_conflict_spare_me();
 
 	/*
 	 * CREATE EXTENSION runs the update scripts too, and its cluster starts at the newest

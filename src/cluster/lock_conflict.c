@@ -21,6 +21,7 @@
  */
 #include "cluster/lock_conflict.h"
 
+#include "catalog/pg_extension.h"
 #include "common/clock.h"
 #include "ipc/end_session.h"
 #include "lib/stringinfo.h"
@@ -29,8 +30,12 @@
 #include "ipc/copy_status.h"
 #include "common/stats.h"
 #include "ipc/node_status.h"
+#include "storage/lmgr.h"
 #include "storage/lock.h"
+#include "storage/proc.h"
+#include "storage/procarray.h"
 #include "utils/lsyscache.h"
+#include "utils/wait_event.h"
 
 /* Shorter waits are not worth a word. */
 #define NAMED_AFTER_MS	500
@@ -200,13 +205,34 @@ find_blockers(const LockData *locks, int waiter, List *pids)
  * ------------------------------------------------------------------------
  */
 
+void
+lock_conflict_spare_me(void)
+{
+	LockSharedObject(ExtensionRelationId, InvalidOid, 0, AccessShareLock);
+}
+
+static bool
+is_spared(int pid)
+{
+	PGPROC	   *proc = BackendPidGetProc(pid);
+	uint32		wait_class = proc ? proc->wait_event_info & 0xFF000000 : 0;
+	LOCKTAG		tag;
+
+	SET_LOCKTAG_OBJECT(tag, InvalidOid, ExtensionRelationId, InvalidOid, 0);
+	return wait_class != PG_WAIT_CLIENT && wait_class != PG_WAIT_LOCK &&
+		list_member_int(find_holders(GetLockStatusData(), &tag, AccessExclusiveLock, 0, NIL), pid);
+}
+
 static void
 stop_all(const List *pids, EndReason reason)
 {
 	ListCell   *cell;
 
 	foreach(cell, pids)
-		lock_conflict_stop(lfirst_int(cell), reason);
+	{
+		if (!is_spared(lfirst_int(cell)))
+			lock_conflict_stop(lfirst_int(cell), reason);
+	}
 }
 
 /* Tell whether this worker has been waiting for a lock for so long. */

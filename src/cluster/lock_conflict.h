@@ -32,4 +32,7 @@ extern void lock_conflict_stop_users(Oid table);
 /* Cancel a session's statement, and at the next call end it, unless it works for the store. */
 extern void lock_conflict_stop(int pid, EndReason reason);
 
+/* Let this transaction block the workers, except while it waits for a lock or its client. */
+extern void lock_conflict_spare_me(void);
+
 #endif							/* STORE_LOCK_CONFLICT_H */

@@ -1,0 +1,42 @@
+# ALTER EXTENSION UPDATE may block the apply worker beyond store.max_apply_delay while it
+# works, but not from an idle transaction.
+
+use strict;
+use warnings;
+
+use StoreCluster;
+use Test::More;
+
+my $node = StoreCluster->server('node', conf => "fsync = off\nstore.max_apply_delay = 10ms");
+my $PUT = q{SET store.request_timeout = '3min'; SELECT op FROM store.put(jsonb_build_object(
+	'apiVersion', 'v1', 'kind', 'Thing', 'metadata', '{"name": "a"}'::jsonb, 'at', now()))};
+my $VERSION = q{SELECT extversion FROM pg_extension WHERE extname = 'store'};
+
+$node->safe_psql('postgres', "CREATE EXTENSION store VERSION '0.1'; $PUT");
+
+my $idle = $node->background_psql('postgres', on_error_stop => 0);
+$idle->query_safe('BEGIN; ALTER EXTENSION store UPDATE');
+is($node->safe_psql('postgres', "$PUT; $VERSION"), "Replaced\n0.1", 'an idle update is ended');
+$idle->{run}->kill_kill;
+
+my $slow = $node->background_psql('postgres', on_error_stop => 0);
+$slow->query_until(qr/started/, <<'SQL');
+\echo started
+DO $$
+BEGIN
+	ALTER EXTENSION store UPDATE;
+	WHILE NOT EXISTS (SELECT FROM pg_locks WHERE waitstart < clock_timestamp() - interval '3 s'
+		AND relation = 'store.resources'::regclass AND mode = 'RowExclusiveLock')
+	LOOP
+		PERFORM pg_sleep(0.1);
+	END LOOP;
+END
+$$;
+SQL
+$node->poll_query_until('postgres',
+	q{SELECT count(*) = 1 FROM pg_stat_activity WHERE wait_event = 'PgSleep'})
+  or die 'the update did not run';
+is($node->safe_psql('postgres', "$PUT; $VERSION"), "Replaced\n0.2", 'a slow update succeeds');
+$slow->quit;
+
+done_testing();
