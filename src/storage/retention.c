@@ -39,6 +39,9 @@
 #define MAX_BYTES		(INT64CONST(1) << 50)
 #define MAX_SECONDS		(INT64CONST(36500) * SECS_PER_DAY)
 
+/* What a compaction should copy from one segment; a revision is never split. */
+#define STEP_BYTES		(INT64CONST(4) << 20)
+
 static const struct
 {
 	const char *segments;
@@ -299,12 +302,42 @@ start_at(uint64 revision, uint64 floor, TimestampTz now)
  * ------------------------------------------------------------------------
  */
 
+static RetainedKind *
+kind_of(const TableReader *reader, int history, List *kinds)
+{
+	int			column = histories[history].kind_column;
+
+	return reader->slot->tts_isnull[column] ? NULL :
+		find_kind(kinds, bytes_from_datum(reader->slot->tts_values[column]));
+}
+
+uint64
+retention_step(List *kinds, uint64 floor, uint64 wanted)
+{
+	for (int i = 0; i < N_HISTORIES * HISTORY_SEGMENTS && kinds != NIL; i++)
+	{
+		int			history = i / HISTORY_SEGMENTS;
+		Oid			segment = segment_oid(histories[history].segments, i % HISTORY_SEGMENTS);
+		int64		n_bytes = 0;
+		TableReader reader;
+
+		table_reader_open_at(&reader, segment, SnapshotSelf, floor + 1);
+		while (table_reader_next(&reader, ForwardScanDirection) && revision_of(&reader) < wanted)
+		{
+			n_bytes += kind_of(&reader, history, kinds) ? size_of(&reader) : ROW_BYTES;
+			if (n_bytes >= STEP_BYTES)
+				wanted = revision_of(&reader);
+		}
+		table_reader_close(&reader);
+	}
+	return wanted;
+}
+
 /* Copy the events in (after, upto] that are above their kind's floor.  Returns their size. */
 static int64
 copy_events(List *kinds, int history, uint64 after, uint64 upto)
 {
 	TableWriter *writer = table_writer_open(table_oid(histories[history].table), RowExclusiveLock);
-	int			column = histories[history].kind_column;
 	int64		total = 0;
 
 	for (int i = 0; i < HISTORY_SEGMENTS; i++)
@@ -316,8 +349,7 @@ copy_events(List *kinds, int history, uint64 after, uint64 upto)
 		while (table_reader_next(&reader, ForwardScanDirection) && revision_of(&reader) <= upto)
 		{
 			TupleTableSlot *row = reader.slot;
-			RetainedKind *kind = row->tts_isnull[column] ? NULL :
-				find_kind(kinds, bytes_from_datum(row->tts_values[column]));
+			RetainedKind *kind = kind_of(&reader, history, kinds);
 			int64		n_bytes;
 
 			CHECK_FOR_INTERRUPTS();

@@ -71,6 +71,9 @@ extern TimestampTz retention_revision_time(Snapshot snapshot, uint64 revision, u
 /* Tell whether a compaction at this time would delete something of these kinds. */
 extern bool retention_is_due(List *kinds, TimestampTz now);
 
+/* Return how far one compaction should go towards "wanted", so that copying is brief. */
+extern uint64 retention_step(List *kinds, uint64 floor, uint64 wanted);
+
 /* Apply a compaction, before the floor moves.  Resources must have been flushed. */
 extern void retention_compact(const Command *command, uint64 floor);
 

@@ -232,11 +232,8 @@ resources_sleep_ms(void)
 #define LOOKS		16
 #define MAX_IDLE_MS	60000
 
-/* Compaction copies retained events, so it works off a backlog in steps of this many revisions. */
-#define BACKLOG_STEP	5000
-
 static bool retains_kinds;
-static uint64 history_tended_index;
+static uint64 unfinished_step;	/* a proposed floor that falls short; 0: none */
 static uint64 history_tended_ms;
 static uint64 history_tended_floor;
 static bool history_changed = true; /* since then; or nothing is known yet */
@@ -288,25 +285,24 @@ static void
 look_at_history(uint64 floor)
 {
 	TimestampTz now = GetCurrentTimestamp();
-	uint64		applied = pg_atomic_read_u64(&progress->applied_index);
-	uint64		n_new = history_tended_index == 0 ? 0 : applied - history_tended_index;
+	bool		leads = status_is_leader() && status_version() != 0;
+	uint64		step;
 	uint64		wanted = floor;
 	List	   *kinds;
 	bool		is_due;
 
-	history_tended_index = applied;
 	worker_begin("looking for history that is too old");
 	purge_look();
 	kinds = retention_kinds(SnapshotSelf);
 	retains_kinds = kinds != NIL;
 	is_due = retention_is_due(kinds, now);
-	if (has_history())
+	if (leads && has_history())
 		wanted = history_wanted_floor(floor, now);
+	step = retention_step(kinds, floor, wanted);
 	worker_commit();
-	if (retains_kinds)
-		wanted = Min(wanted, floor + n_new + BACKLOG_STEP);
-	if ((wanted > floor || is_due) && status_is_leader() && status_version() != 0)
-		propose_floor(wanted);
+	unfinished_step = step < wanted ? step : 0;
+	if (leads && (step > floor || is_due))
+		propose_floor(step);
 }
 
 static void
@@ -316,6 +312,8 @@ tend_history(bool active)
 	uint64		floor = state_machine_floor();
 
 	history_changed = history_changed || active;
+	if (unfinished_step != 0 && floor >= unfinished_step)
+		look_at_history(floor);
 	if (now_ms - history_tended_ms < (uint64) (is_busy() ? BUSY_MS : idle_ms()))
 		return;
 	history_tended_ms = now_ms;

@@ -212,6 +212,18 @@ raises("SELECT * FROM store.objects_at('$exposed', 'Namespace')", 'RS410');
 is(sql(q{SELECT duration, max_bytes FROM store.retention WHERE kind = 'Odd'}),
 	'36500 days|1073741824', 'a malformed rule is still bounded');
 
+# A backlog of 12 MB is copied in several log entries.
+set_default_retention(3600);
+sql(q{SELECT op FROM generate_series(1, 12) AS i,
+		store.put(object('Odd', NULL, 'o' || i, jsonb_build_object('v', repeat('x', 1000000))))});
+set_default_retention(0);
+await_compaction();
+cmp_ok($leader->safe_psql('postgres',
+		"SELECT count(DISTINCT xmin::text) FROM store.retained_events WHERE kind = 'Odd'"),
+	'>', 1, 'a backlog is compacted in steps');
+is(sql("SELECT count(*) FROM store.retained_events WHERE kind = 'Odd'"), 12, 'and completely');
+sql(q{SELECT store.delete(kind, name) FROM store.resources WHERE kind = 'Odd'});
+
 # Purge
 my $LEAKS = q{SELECT string_agg(relname, ' ' ORDER BY relname) FROM pg_class
 	WHERE (relnamespace = 'store'::regnamespace AND relkind = 'r' OR relname = 'pg_statistic')
