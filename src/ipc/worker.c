@@ -67,6 +67,9 @@ apply_session_settings(const char *synchronous_commit)
 #endif
 	override("default_transaction_isolation", "read committed");
 	override("default_transaction_read_only", "off");
+
+	/* If the kernel writes gigabytes at once, a log flush can outlast the election timeout. */
+	SetConfigOption("backend_flush_after", "1MB", PGC_SUSET, PGC_S_DYNAMIC_DEFAULT);
 }
 
 /*
