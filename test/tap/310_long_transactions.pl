@@ -61,7 +61,8 @@ sub becomes_healthy
 {
 	my ($name) = @_;
 
-	return ok($node->poll_query_until('postgres', q{SELECT status = 'OK' FROM store.health()}), $name);
+	return ok($node->poll_query_until('postgres', q{SELECT status = 'OK' FROM store.health()}),
+		$name);
 }
 
 sub begin
@@ -98,19 +99,23 @@ ok($dump->finish, 'pg_dump finishes');
 becomes_healthy('the warning ends without another write');
 
 my ($report, $pid) = begin($node, 'postgres', 'SET ROLE analyst;' . join q{ },
-	map { "SELECT count(*) FROM store.$_;" } qw(objects events key_events raft_log_0 raft_applied_0));
+	map { "SELECT count(*) FROM store.$_;" }
+	  qw(objects events key_events raft_log_0 raft_applied_0));
 is_named('a report whose locks do not stop writes', "% process $pid %", $PUT_RESOURCE);
 
 configure($node, "store.max_bloat = -1\nstore.max_apply_delay = 10ms");
 becomes_healthy('-1 lifts the limit');
 is($report->query_safe('SELECT 1'), 1, 'the report continues');
 
-$report->query_until(qr/started/x, "\\echo started\nSELECT pg_sleep(3600);\n");
+my $locker = $node->background_psql('postgres');
+$locker->query_safe('SELECT pg_advisory_lock(1)');
+$report->query_until(qr/started/x, "\\echo started\nSELECT pg_advisory_lock(1);\n");
 $node->poll_query_until('postgres',
-	"SELECT wait_event = 'PgSleep' FROM pg_stat_activity WHERE pid = $pid")
+	"SELECT wait_event = 'advisory' FROM pg_stat_activity WHERE pid = $pid")
   or die "the query does not start\n";
 configure($node, 'store.max_bloat = 1kB');
 $report->quit;
+$locker->quit;
 like($report->{stderr}, qr/ERROR: .* \n DETAIL: .* store[.]max_bloat/x,
 	'a query over the limit is canceled, with the reason');
 
@@ -127,7 +132,8 @@ sql(q{COMMIT PREPARED 'forgotten'});
 
 my $standby = PostgreSQL::Test::Cluster->new('replica');
 $standby->init_from_backup($node, 'base', has_streaming => 1);
-$standby->append_conf('postgresql.conf', "hot_standby_feedback = on\nmax_standby_streaming_delay = -1");
+$standby->append_conf('postgresql.conf',
+	"hot_standby_feedback = on\nmax_standby_streaming_delay = -1");
 $standby->start;
 my ($remote) = begin($standby, 'postgres', 'SELECT 1');
 is_named('a standby', 'standby "replica" %');
