@@ -75,7 +75,7 @@
 
 /* Pause after the first failure; doubled with each further one. */
 #define CONNECTION_MIN_PAUSE_MS		100
-#define CONNECTION_MAX_PAUSE_MS		2000
+#define CONNECTION_MAX_PAUSE_MS		500
 
 /* The peer is to answer after so long, or so many bytes. */
 #define CONNECTION_ASK_MS				50
