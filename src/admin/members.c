@@ -25,6 +25,7 @@
 #include "cluster/standing.h"
 #include "common/clock.h"
 #include "common/compat.h"
+#include "ipc/copy_status.h"
 #include "ipc/raft_queue.h"
 #include "miscadmin.h"
 #include "transport/peer_query.h"
@@ -142,7 +143,7 @@ look_at(const char *name, Reply *reply)
 		reply->copying = member->copying;
 		later(reply, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 			  psprintf("member \"%s\" has not caught up", name),
-			  psprintf("It has " INT64_FORMAT " of " INT64_FORMAT " entries of the log, and makes no progress.",
+			  psprintf("It has the log up to index " INT64_FORMAT " of " INT64_FORMAT ", and makes no progress.",
 					   reply->held, reply->total),
 			  "It is promoted automatically once it has caught up.");
 	}
@@ -395,7 +396,7 @@ typedef struct Vigil
 	uint64		next_ask;
 	uint64		next_tell;
 	int64		mark;			/* grows with progress */
-	int64		told;			/* entries, when it last told */
+	const char *told;			/* the progress last reported */
 } Vigil;
 
 static void
@@ -404,7 +405,32 @@ begin_vigil(Vigil *vigil, const char *name)
 	memset(vigil, 0, sizeof(*vigil));
 	vigil->name = name;
 	vigil->last_progress = monotonic_ms();
-	vigil->told = -1;
+	vigil->told = "";
+}
+
+/* Describe a member's progress.  An index is no count: a restored cluster's log starts high. */
+static const char *
+describe_progress(const char *name, const Reply *reply)
+{
+	CopyReceived copy = {.phase = COPY_IDLE};
+	NodeStatus *node = status_copy();
+
+	if (strcmp(node->name, name) == 0)
+		copy_received(&copy);
+	pfree(node);
+	if (copy.bytes_done > 0)
+	{
+		Datum		size = DirectFunctionCall1(pg_size_pretty, UInt64GetDatum(copy.bytes_done));
+
+		return psprintf("received %s of a Raft snapshot, " UINT64_FORMAT " of " UINT64_FORMAT " rows",
+						TextDatumGetCString(size), copy.resources_done + copy.events_done,
+						copy.resources_total + copy.events_total);
+	}
+	if (reply->copying)
+		return "receiving a Raft snapshot";
+	if (reply->held == 0)
+		return "no log entries received yet";
+	return psprintf(INT64_FORMAT " log entries left", reply->total - reply->held);
 }
 
 /*
@@ -429,14 +455,15 @@ keep_vigil(Vigil *vigil, int64 extra)
 		vigil->mark = Max(vigil->mark, reply.held + extra);
 		vigil->last_progress = monotonic_ms();
 	}
-	if (now >= vigil->next_tell && reply.total > 0 && reply.held != vigil->told)
+	if (now >= vigil->next_tell && reply.total > 0)
 	{
-		vigil->told = reply.held;
+		const char *before = vigil->told;
+
+		vigil->told = describe_progress(vigil->name, &reply);
 		vigil->next_tell = now + TELL_MS;
-		ereport(NOTICE,
-				(errmsg("waiting for \"%s\" to catch up: " INT64_FORMAT " of " INT64_FORMAT " entries%s",
-						vigil->name, reply.held, reply.total,
-						reply.copying ? ", receiving a Raft snapshot" : "")));
+		if (strcmp(vigil->told, before) != 0)
+			ereport(NOTICE,
+					(errmsg("waiting for \"%s\" to catch up: %s", vigil->name, vigil->told)));
 	}
 	if (now >= cluster_patience_from(vigil->last_progress))
 		raise_reply(&reply);

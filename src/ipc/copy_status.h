@@ -38,9 +38,9 @@ typedef enum CopyPhase
 {
 	COPY_IDLE,
 	COPY_CONNECTING,
+	COPY_REPLACING_STATE,	/* in one transaction with the rest */
 	COPY_COPYING_RESOURCES,
 	COPY_COPYING_EVENTS,
-	COPY_REPLACING_STATE,	/* in one transaction with the next */
 	COPY_REPLACING_LOG		/* the raft worker waits */
 } CopyPhase;
 

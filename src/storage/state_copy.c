@@ -11,6 +11,7 @@
 
 #include "storage/state_copy.h"
 
+#include "access/htup_details.h"
 #include "access/table.h"
 #include "access/tableam.h"
 #include "access/xact.h"
@@ -25,13 +26,12 @@
 #include "protocol/jsonb_validate.h"
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
-#include "parser/parse_node.h"
-#include "parser/parse_relation.h"
 #include "storage/table_shape.h"
 #include "storage/lmgr.h"
 #include "storage/retention.h"
 #include "storage/segment_ring.h"
 #include "storage/table_writer.h"
+#include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
@@ -39,7 +39,7 @@
 #define BATCH_ROWS	1000
 
 /*
- * jsonb travels and is staged as bytea, that is, as its own bytes: going
+ * jsonb travels as bytea, that is, as its own bytes: going
  * through text would cost more than everything else, and might not come out
  * as the same bytes.
  */
@@ -146,28 +146,31 @@ state_copy_discard(void)
 	return received.phase == COPY_IDLE;
 }
 
-uint64
-state_copy_load(StatePart part, copy_data_source_cb source)
+/* Begin to parse COPY data that has the columns of a staging table. */
+static CopyFromState
+begin_parsing(Relation format, copy_data_source_cb read)
 {
-	Relation	table = table_open_existing(table_oid(parts[part].staging), RowExclusiveLock);
-	TupleDesc	desc = RelationGetDescr(table);
-	ParseState *pstate = make_parsestate(NULL);
+	TupleDesc	desc = RelationGetDescr(format);
+	List	   *options = list_make1(makeDefElem("format", (Node *) makeString("binary"), -1));
 	List	   *columns = NIL;
-	List	   *options;
-	CopyFromState copy;
-	uint64		n_rows;
 
-	for (int i = 0; i < shape_n_columns(parts[part].staging); i++)
+	for (int i = 0; i < shape_n_columns(RelationGetRelationName(format)); i++)
 		columns = lappend(columns, makeString(NameStr(TupleDescAttr(desc, i)->attname)));
-	options = list_make1(makeDefElem("format", (Node *) makeString("binary"), -1));
-	(void) addRangeTableEntryForRelation(pstate, table, RowExclusiveLock, NULL, false, false);
+	return BeginCopyFrom(NULL, format, NULL, NULL, false, read, columns, options);
+}
 
-	copy = BeginCopyFrom(pstate, table, NULL, NULL, false, source, columns, options);
-	n_rows = CopyFrom(copy);
-	EndCopyFrom(copy);
-	free_parsestate(pstate);
-	table_close(table, NoLock);
-	return n_rows;
+/* Parse the next row into a context that is reset first.  Columns that are not sent are null. */
+static bool
+next_row(CopyFromState parser, Relation target, MemoryContext context, Datum *values, bool *isnull)
+{
+	MemoryContext caller = MemoryContextSwitchTo(context);
+	bool		found;
+
+	MemoryContextReset(context);
+	memset(isnull, true, RelationGetNumberOfAttributes(target) * sizeof(bool));
+	found = NextCopyFrom(parser, NULL, values, isnull);
+	MemoryContextSwitchTo(caller);
+	return found;
 }
 
 /* Lock out those who change rows, but not readers. */
@@ -186,6 +189,11 @@ check_row(TupleDesc target, Datum *values, const bool *isnull)
 		struct varlena *bytes;
 		const char *problem;
 
+		if (isnull[i] && TupleDescAttr(target, i)->attnotnull)
+			ereport(ERROR,
+					(errcode(ERRCODE_PROTOCOL_VIOLATION),
+					 errmsg("received Raft snapshot is malformed: column \"%s\" is null",
+							NameStr(TupleDescAttr(target, i)->attname))));
 		if (TupleDescAttr(target, i)->atttypid != JSONBOID || isnull[i])
 			continue;
 		bytes = pg_detoast_datum((struct varlena *) DatumGetPointer(values[i]));
@@ -208,40 +216,36 @@ digest_of_row(StatePart part, const Datum *values, const bool *isnull)
 }
 
 /*
- * Move a staging table's rows in the order in which they came.  Returns what they add up to.
+ * Receive the rows of a part into its table.  Returns what they add up to.
  * Events at or below the floor are those retained by kind.
  */
 static uint64
-move_rows(StatePart part, uint64 floor)
+receive_rows(const StateSource *source, StatePart part, uint64 floor)
 {
 	HistoryKind history = part == STATE_EVENTS ? HISTORY_OF_RESOURCES : HISTORY_OF_KEYS;
 	Relation	target = table_open_existing(table_oid(parts[part].target), AccessShareLock);
 	TableWriter *writer = part >= STATE_EVENTS ? NULL :
 		table_writer_open(RelationGetRelid(target), RowExclusiveLock);
-	TableReader reader;
-	Datum	   *values;
-	bool	   *isnull;
-	Datum		key[KEYS_COLUMNS];
-	bool		key_isnull[KEYS_COLUMNS] = {false};
+	Relation	format = table_open_existing(table_oid(parts[part].staging), AccessShareLock);
+	CopyFromState parser = begin_parsing(format, source->read);
+	MemoryContext row_context = AllocSetContextCreate(CurrentMemoryContext, "store received row",
+													  ALLOCSET_DEFAULT_SIZES);
+	Datum		values[MaxHeapAttributeNumber];
+	bool		isnull[MaxHeapAttributeNumber];
 	uint64		n_rows = 0;
 	uint64		digest = 0;
 
-	table_reader_open(&reader, table_oid(parts[part].staging), NULL);
-	values = part == STATE_KEYS ? key : reader.slot->tts_values;
-	isnull = part == STATE_KEYS ? key_isnull : reader.slot->tts_isnull;
-	while (table_reader_next(&reader, ForwardScanDirection))
+	if (writer != NULL)
+		table_writer_appends(writer);
+	while (next_row(parser, target, row_context, values, isnull))
 	{
-		MemoryContext caller = MemoryContextSwitchTo(reader.row_context);
+		MemoryContext caller = MemoryContextSwitchTo(row_context);
 
-		CHECK_FOR_INTERRUPTS();
+		check_row(RelationGetDescr(target), values, isnull);
+
+		/* what follows from the rest is not copied */
 		if (part == STATE_KEYS)
-		{
-			/* what follows from the rest is not copied */
-			memcpy(key, reader.slot->tts_values, KEYS_STORED * sizeof(Datum));
-			key_identity_describe(key, key_isnull);
-		}
-		else
-			check_row(RelationGetDescr(target), values, isnull);
+			key_identity_describe(values, isnull);
 		digest += digest_of_row(part, values, isnull);
 		MemoryContextSwitchTo(caller);
 
@@ -256,7 +260,10 @@ move_rows(StatePart part, uint64 floor)
 		if (++n_rows % BATCH_ROWS == 0)
 			history_end();
 	}
-	table_reader_close(&reader);
+	source->end(part, n_rows);
+	MemoryContextDelete(row_context);
+	EndCopyFrom(parser);
+	table_close(format, NoLock);
 	if (writer != NULL)
 		table_writer_close(writer);
 	history_end();
@@ -266,7 +273,7 @@ move_rows(StatePart part, uint64 floor)
 
 /* Replace the state, deleting row by row for the sake of those who still read it. */
 void
-state_copy_install(const AppliedPosition *position)
+state_copy_install(const AppliedPosition *position, const StateSource *source)
 {
 	uint64		digest = 0;
 
@@ -285,8 +292,8 @@ state_copy_install(const AppliedPosition *position)
 	{
 		if (part == STATE_KEYS)
 			key_identity_open();
-		if (has_tables(part))
-			digest += move_rows((StatePart) part, position->floor);
+		if (source->begin((StatePart) part))
+			digest += receive_rows(source, (StatePart) part, position->floor);
 	}
 	digest += state_machine_auxiliary_digest(SnapshotSelf);
 	if (digest != position->digest)
@@ -300,7 +307,10 @@ state_copy_install(const AppliedPosition *position)
 
 	history_open();
 	for (int part = STATE_EVENTS; part < N_STATE_PARTS; part++)
-		(void) move_rows((StatePart) part, position->floor);
+	{
+		if (source->begin((StatePart) part))
+			(void) receive_rows(source, (StatePart) part, position->floor);
+	}
 
 	state_machine_move_to(position);
 	CommandCounterIncrement();

@@ -3,12 +3,13 @@
  * state_copy.h
  *	  A copy of the state machine, as it comes in and takes the tables' place.
  *
- * What arrives is gathered in staging tables first.  They are unlogged: after
- * a crash they are empty, and the copy is fetched again.  When all of it is
- * there, one transaction replaces the rows of the tables by those of the copy.
+ * One transaction replaces the rows of the tables by those of the copy, as they arrive.
  * It deletes and inserts, and does not TRUNCATE: so sessions go on reading the
  * old state until it commits, whatever snapshot they hold, and then the new
  * one; and a crash leaves no files without an owner.
+ *
+ * Release 0.1 gathered the rows in staging tables first, which wrote everything twice.
+ * Those tables now only define the columns that are sent.
  *
  * All functions run inside a transaction of the caller.
  *
@@ -35,7 +36,7 @@ typedef enum StatePart
 /* Return the query whose rows, in COPY's binary format, are this part; for the sender. */
 extern const char *state_copy_query(StatePart part);
 
-/* Empty the staging tables. */
+/* Remove what release 0.1 has left in the staging tables. */
 extern void state_copy_clear(void);
 
 /* Do the same without waiting; false if a session or an incoming Raft snapshot uses them. */
@@ -44,11 +45,13 @@ extern bool state_copy_discard(void);
 /* Return their OIDs. */
 extern List *state_copy_tables(void);
 
-/*
- * Fill one of them from COPY data in binary format that the callback delivers.
- * Returns the number of rows.
- */
-extern uint64 state_copy_load(StatePart part, copy_data_source_cb source);
+/* Delivers one part after the other, as COPY data in binary format. */
+typedef struct StateSource
+{
+	bool		(*begin) (StatePart part);	/* false if the sender has no such part */
+	copy_data_source_cb read;
+	void		(*end) (StatePart part, uint64 n_rows);
+} StateSource;
 
 /*
  * Keep all others from writing, until the end of the transaction.  Waits
@@ -61,6 +64,6 @@ extern void state_copy_lock(void);
  * an ERROR, and so are resources that do not add up to the digest: a member
  * whose tables are damaged must not pass that on.
  */
-extern void state_copy_install(const AppliedPosition *position);
+extern void state_copy_install(const AppliedPosition *position, const StateSource *source);
 
 #endif							/* STORE_STATE_COPY_H */

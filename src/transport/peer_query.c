@@ -463,6 +463,11 @@ peer_copy_read(PeerSession *session, const char **data, uint64 *n_rows)
 	{
 		bool		ready;
 
+		/* Data are usually there already, and setting up a wait costs more than a read. */
+		if (PQconsumeInput(session->conn) == 0)
+			report_lost_connection(session);
+		if ((length = PQgetCopyData(session->conn, &session->row, true)) != 0)
+			break;
 		session->start = monotonic_ms();
 		do
 		{
@@ -471,8 +476,6 @@ peer_copy_read(PeerSession *session, const char **data, uint64 *n_rows)
 						(errcode(ERRCODE_CONNECTION_FAILURE),
 						 errmsg("no data from peer within %d ms", session->timeout_ms)));
 		} while (!ready);
-		if (PQconsumeInput(session->conn) == 0)
-			report_lost_connection(session);
 	}
 	if (length == -2)
 		report_lost_connection(session);

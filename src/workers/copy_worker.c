@@ -6,11 +6,10 @@
  * The launcher starts it when the leader has told the raft worker that the log
  * this node needs is gone.  It makes one attempt:
  *
- * 1. From a member, over libpq, it pulls resources and events as of one index
- *	  into staging tables (state_copy.h).  Nothing else is touched: this node
- *	  goes on voting, and its sessions go on reading.
- * 2. In one transaction it replaces the rows of the tables and the applied
- *	  position.  From its beginning the apply worker is locked out.
+ * 1. It asks a member, over libpq, for resources and events as of one index.
+ * 2. In one transaction it replaces the rows of the tables by those that arrive,
+ *	  and the applied position.  From its beginning the apply worker is locked out,
+ *	  but this node goes on voting, and its sessions go on reading.
  * 3. In the same transaction, and for as short as possible, it replaces the
  *	  log.  For that the raft worker has to lend it, which it does if the copy
  *	  is (still) ahead of everything it knows to be committed; meanwhile it
@@ -39,6 +38,7 @@
 #include "ipc/copy_status.h"
 #include "storage/ipc.h"
 #include "utils/builtins.h"
+#include "utils/guc.h"
 #include "utils/memutils.h"
 #include "utils/uuid.h"
 
@@ -64,6 +64,7 @@ static struct
 	int			length;			/* of data; -1: it has ended */
 	int			position;
 	uint64	   *rows_done;		/* in progress */
+	uint64		rows_before;	/* of that, from earlier parts */
 	uint64		rows_sent;		/* as the other side says at the end */
 }			worker;
 
@@ -187,7 +188,7 @@ read_more(void)
 		copy_set_received(&worker.progress);
 }
 
-/* Feed CopyFrom(); returns at least minread bytes, unless the stream ends. */
+/* Feed COPY's parser; returns at least minread bytes, unless the stream ends. */
 static int
 feed_copy(void *to, int minread, int maxread)
 {
@@ -221,39 +222,35 @@ check_rows(uint64 n_came, uint64 n_sent, const char *whose)
 						   n_came, whose, n_sent)));
 }
 
-/* Pull some parts; their rows are counted together in *rows_done. */
-static void
-pull(StatePart from, StatePart to, CopyPhase phase, uint64 *rows_done, uint64 rows_total)
+static bool
+begin_part(StatePart part)
 {
-	uint64		n_before = 0;
+	bool		is_history = part >= STATE_EVENTS;
 
-	enter(phase);
-	worker.rows_done = rows_done;
-	for (int part = from; part < to; part++)
-	{
-		uint64		n_rows;
-
-		if (part == STATE_CLUSTER_DATA && worker.format == COPY_FORMAT_0_1)
-			continue;
-		worker.length = worker.position = 0;
-		peer_copy_begin(worker.session, state_copy_query((StatePart) part));
-		worker_begin("copying from another member");
-		n_rows = state_copy_load((StatePart) part, feed_copy);
-		worker_commit();
-
-		while (worker.length >= 0)
-			read_more();
-		check_rows(n_rows, worker.rows_sent, "a table");
-		if (part != STATE_CLUSTER_DATA) /* not part of the progress report */
-			n_before += n_rows;
-		*rows_done = n_before;
-		copy_set_received(&worker.progress);
-	}
-	check_rows(n_before, rows_total, "all tables");
+	if (part == STATE_CLUSTER_DATA && worker.format == COPY_FORMAT_0_1)
+		return false;
+	enter(is_history ? COPY_COPYING_EVENTS : COPY_COPYING_RESOURCES);
+	worker.rows_done = is_history ? &worker.progress.events_done : &worker.progress.resources_done;
+	worker.rows_before = *worker.rows_done;
+	worker.length = worker.position = 0;
+	peer_copy_begin(worker.session, state_copy_query(part));
+	return true;
 }
 
 static void
-pull_copy(const NodeStatus *node, const CopyRequest *request, const Member *peer)
+end_part(StatePart part, uint64 n_rows)
+{
+	while (worker.length >= 0)
+		read_more();
+	check_rows(n_rows, worker.rows_sent, "a table");
+
+	/* The sender's totals leave out the cluster data. */
+	*worker.rows_done = worker.rows_before + (part == STATE_CLUSTER_DATA ? 0 : n_rows);
+	copy_set_received(&worker.progress);
+}
+
+static void
+connect_to_sender(const NodeStatus *node, const CopyRequest *request, const Member *peer)
 {
 	enter(COPY_CONNECTING);
 	worker_begin("emptying the staging tables");
@@ -263,10 +260,16 @@ pull_copy(const NodeStatus *node, const CopyRequest *request, const Member *peer
 	worker.session = peer_open(peer->conninfo, PATIENCE_MS, "copy to");
 	begin_copy(node, request);
 	check_membership();
-	pull(STATE_RESOURCES, STATE_EVENTS, COPY_COPYING_RESOURCES,
-		 &worker.progress.resources_done, worker.progress.resources_total);
-	pull(STATE_EVENTS, N_STATE_PARTS, COPY_COPYING_EVENTS,
-		 &worker.progress.events_done, worker.progress.events_total);
+}
+
+static void
+receive_state(void)
+{
+	static const StateSource source = {begin_part, feed_copy, end_part};
+
+	state_copy_install(&worker.state, &source);
+	check_rows(worker.progress.resources_done, worker.progress.resources_total, "all tables");
+	check_rows(worker.progress.events_done, worker.progress.events_total, "the history");
 
 	/* The session stays: while it is there, they keep the log that follows. */
 	(void) peer_query(worker.session, "COMMIT", 0, NULL);
@@ -307,7 +310,7 @@ install(void)
 	worker_begin("replacing the state by the copy");
 	state_copy_lock();
 	worker_check();
-	state_copy_install(&worker.state);
+	receive_state();
 
 	enter(COPY_REPLACING_LOG);
 	if (!borrow_log())
@@ -369,7 +372,7 @@ attempt(const NodeStatus *node, const CopyRequest *request)
 		ereport(LOG,
 				(errmsg("fetching a Raft snapshot from member \"%s\"", peer->name),
 				 errdetail("The log entries that this node needs have been compacted.")));
-		pull_copy(node, request, peer);
+		connect_to_sender(node, request, peer);
 		install();
 	}
 	PG_CATCH();
@@ -389,6 +392,10 @@ store_copy_main(Datum arg)
 	uint64		delay_ms;
 
 	worker_start(WORKER_COPY, "local");
+#ifdef USE_LZ4
+	/* For columns without a method of their own; pglz would take most of the time. */
+	SetConfigOption("default_toast_compression", "lz4", PGC_SUSET, PGC_S_OVERRIDE);
+#endif
 	before_shmem_exit(leave, (Datum) 0);
 	MemoryContextSwitchTo(AllocSetContextCreate(TopMemoryContext, "store copy worker",
 												ALLOCSET_DEFAULT_SIZES));

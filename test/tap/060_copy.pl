@@ -266,8 +266,9 @@ SQL
 	damage($leader, '- 1');
 	$cluster->set_election_timeout('1s');
 	is_same_state('after joining', $leader, $four);
-	like($cluster->status($four, 'problem'), qr/"one_$_" of table "store.$_" is out of service/,
-		"the index on $_ gave way") for qw(resources raft_copied_resources);
+	like($cluster->status($four, 'problem'),
+		qr/"one_resources" of table "store.resources" is out of service/,
+		'the index on resources gave way');
 	$four->safe_psql('postgres', "DROP INDEX store.one_$_")
 	  for qw(resources raft_copied_resources raft_copied_events), map { "events_$_" } 0 .. 7;
 	push @{ $cluster->{nodes} }, $four;
@@ -357,9 +358,9 @@ sub stop_in_phase
 	  or die 'nobody waits';
 	$second = $away->background_psql('postgres');
 	$second->query_until(qr/begun/,
-		"\\echo begun\nBEGIN; LOCK TABLE store.$table IN SHARE MODE;\n");
+		"\\echo begun\nBEGIN; LOCK TABLE store.$table;\n");
 	$away->poll_query_until('postgres',
-		qq{SELECT count(*) = 1 FROM pg_locks WHERE NOT granted AND mode = 'ShareLock'
+		qq{SELECT count(*) = 2 FROM pg_locks WHERE NOT granted
 		AND relation = 'store.$table'::regclass})
 	  or die 'the second lock does not wait';
 	$first->quit;
