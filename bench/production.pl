@@ -49,7 +49,7 @@ sub fill
 # A server that has run for a while recycles WAL files instead of creating them.
 sub create_wal_files
 {
-	my $switches = 'SELECT txid_current(); SELECT pg_switch_wal();' x ($ENV{WAL_FILES} // 48);
+	my $switches = 'SELECT txid_current(); SELECT pg_switch_wal();' x ($ENV{WAL_FILES} // 64);
 
 	for my $node (map { @{ $_->{nodes} } } @systems)
 	{

@@ -73,7 +73,8 @@ sub call
 	my ($url, $method, $message) = @_;
 	my $response;
 
-	sleep 0.1 until ($response = $cluster->request(undef, $method, $message, url => $url))->{header};
+	sleep 0.1
+	  until ($response = $cluster->request(undef, $method, $message, url => $url))->{header};
 	return $response;
 }
 
@@ -157,7 +158,8 @@ sub start_kine
 			'--trusted-ca-file=' . $cluster->file('ca.crt'));
 
 		# The first one creates the table.
-		system_or_bail('load', -tls => $cluster->file(''), -endpoints => $url, qw(-clients=1 -operations=1 read));
+		system_or_bail('load', -tls => $cluster->file(''), -endpoints => $url,
+			qw(-clients=1 -operations=1 read));
 	}
 	return $kine;
 }
@@ -255,7 +257,8 @@ sub time_join
 {
 	my ($system) = @_;
 
-	return seconds_until_served($system->{name} eq 'etcd' ? join_etcd($system) : join_store($system));
+	return seconds_until_served(
+		$system->{name} eq 'etcd' ? join_etcd($system) : join_store($system));
 }
 
 1;
