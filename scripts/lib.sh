@@ -93,6 +93,8 @@ missing_packages()
 	perl -MIPC::Run -e 1 2>/dev/null || say libipc-run-perl
 	command -v prove >/dev/null || say perl
 	/usr/bin/python3 -c 'import psycopg2' 2>/dev/null || say python3-psycopg2
+	/usr/bin/python3 -c 'import grpc' 2>/dev/null || say python3-grpcio
+	/usr/bin/python3 -c 'import google.protobuf' 2>/dev/null || say python3-protobuf
 	/usr/bin/python3 -c 'import yaml' 2>/dev/null || say python3-yaml
 	command -v clang >/dev/null || say clang
 	command -v clang-tidy >/dev/null || say clang-tidy

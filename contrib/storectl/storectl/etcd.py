@@ -1,67 +1,200 @@
-"""A client of the JSON gateway that etcd and store both serve on their client port."""
+"""A gRPC client for etcd, kine and store."""
 
-import base64
-import http.client
-import json
+import os
 import ssl
-import urllib.error
-import urllib.request
 from collections.abc import Iterator, Sequence
+from pathlib import Path
 from typing import Any
 
+import grpc
+
 from storectl.errors import CommandError, Exit
+from storectl.etcd_messages import Message, classes_of, prefix_end, put
+from storectl.output import printable, warn
 
-PAGE = 500
+PAGE_BYTES = 8_000_000
+MAX_PAGE_KEYS = 2000
+MAX_OTHER_PREFIXES = 20
+MIRROR_RECORDS = b"store/mirror:"
+# Keys that describe one datastore and are of no use in another.
+BOOKKEEPING = (b"compact_rev_key", MIRROR_RECORDS)
+
+# kine reports the failures of its database as UNKNOWN.
+TRANSIENT = {"CANCELLED", "DEADLINE_EXCEEDED", "INTERNAL", "UNAVAILABLE", "UNKNOWN"}
+CHANNEL_OPTIONS = [
+    ("grpc.max_receive_message_length", -1),
+    ("grpc.enable_http_proxy", 0),
+    ("grpc.use_local_subchannel_pool", 1),  # a new channel does not inherit a backoff
+]
 
 
-def encoded(key: bytes) -> str:
-    return base64.b64encode(key).decode()
+class Compacted(CommandError):
+    """The server no longer has the requested revision."""
+
+
+def status_error(server: str, status: str, text: str) -> CommandError:
+    message = f"{server}: {printable(text)}"
+    if "revision has been compacted" in text:
+        return Compacted(message)
+    is_transient = status in TRANSIENT or "too many requests" in text
+    return CommandError(message, code=Exit.UNAVAILABLE if is_transient else Exit.FAILED)
+
+
+def shown(key: bytes) -> str:
+    return printable(key.decode(errors="backslashreplace"))
+
+
+def tls_credentials(ca: str | None, cert: str | None, key: str | None) -> Any:
+    files = (ca or ssl.get_default_verify_paths().cafile, cert and (key or cert), cert)
+    contents = [Path(file).read_bytes() if file else None for file in files]
+    # gRPC would report a bad file only as a failure to connect.
+    try:
+        context = ssl.create_default_context(cafile=ca)
+        if cert:
+            context.load_cert_chain(cert, key, password="")
+    except ssl.SSLError as error:
+        names = ", ".join(filter(None, (ca, cert, key)))
+        hint = "Use PEM files, and a key without a passphrase."
+        raise CommandError(f"could not load {names}: {error}", hint) from None
+    return grpc.ssl_channel_credentials(*contents)
+
+
+def open_channel(url: str, ca: str | None, cert: str | None, key: str | None) -> Any:
+    os.environ.setdefault("GRPC_DNS_RESOLVER", "native")
+    scheme, _, address = url.rstrip("/").partition("://")
+    options: list[tuple[str, object]] = [*CHANNEL_OPTIONS]
+    if scheme in ("unix", "unixs") and address:
+        address = f"unix:{address}"
+        options.append(("grpc.default_authority", "localhost"))
+    elif scheme in ("http", "https") and address and not set(address) & set("@/?# "):
+        has_port = ":" in address.rpartition("]")[2]
+        address = f"dns:///{address}" + ("" if has_port else f":{scheme}")
+    else:
+        # The URL is not repeated, because it may contain a password.
+        message = "an endpoint must be http://HOST:PORT, https://HOST:PORT or unix://PATH"
+        raise CommandError(message, code=Exit.USAGE)
+    if scheme.endswith("s"):
+        return grpc.secure_channel(address, tls_credentials(ca, cert, key), options)
+    return grpc.insecure_channel(address, options)
 
 
 class Etcd:
-    """Keys and values stay in base64, as the gateway has them."""
+    """A connection to one endpoint."""
 
-    def __init__(self, url: str, ca: str | None, cert: str | None, key: str | None) -> None:
-        self.url = url.rstrip("/")
-        self.tls = None
-        if self.url.startswith("https:"):
-            self.tls = ssl.create_default_context(cafile=ca)
-            if cert:
-                self.tls.load_cert_chain(cert, key)
+    def __init__(
+        self,
+        url: str,
+        ca: str | None = None,
+        cert: str | None = None,
+        key: str | None = None,
+        login: tuple[str, str] | None = None,
+    ) -> None:
+        self.url = url
+        self.channel = open_channel(url, ca, cert, key)
+        self.login = login
+        # A member without a leader ends our watch instead of leaving it silent.
+        self.metadata = {"hasleader": "true"}
+        self.authenticate()
 
-    def call(self, path: str, **body: object) -> Any:
-        request = urllib.request.Request(f"{self.url}/v3/{path}", json.dumps(body).encode())
+    def close(self) -> None:
+        self.channel.close()
+
+    def authenticate(self) -> None:
+        if self.login:
+            self.metadata.pop("token", None)
+            name, password = self.login
+            response = self.call("Auth/Authenticate", 10, name=name, password=password)
+            self.metadata["token"] = response.token
+
+    def invoke(self, kind: Any, method: str, request: object, timeout: float | None) -> Any:
+        sent, received = classes_of(method)
+        stub = kind(f"/etcdserverpb.{method}", sent.SerializeToString, received.FromString)
+        return stub(request, timeout=timeout, metadata=tuple(self.metadata.items()))
+
+    def call(self, method: str, timeout: float = 60, /, **fields: object) -> Message:
+        request = classes_of(method)[0](**fields)
+        can_renew = "token" in self.metadata
+        while True:
+            try:
+                return self.invoke(self.channel.unary_unary, method, request, timeout)
+            except grpc.RpcError as error:
+                status, text = error.code().name, error.details()
+            if not (can_renew and (status == "UNAUTHENTICATED" or "auth store is old" in text)):
+                raise status_error(self.url, status, text)
+            self.authenticate()
+            can_renew = False
+
+    def watch(self, requests: Iterator[Message]) -> Iterator[Message]:
         try:
-            with urllib.request.urlopen(request, context=self.tls, timeout=60) as response:
-                return json.load(response)
-        except urllib.error.HTTPError as error:
-            raise CommandError(f"{self.url}: {error.read().decode(errors='replace')}") from None
-        except (OSError, http.client.HTTPException) as error:
-            raise CommandError(f"{self.url}: {error}", code=Exit.UNAVAILABLE) from None
+            yield from self.invoke(self.channel.stream_stream, "Watch/Watch", requests, None)
+        except grpc.RpcError as error:
+            raise status_error(self.url, error.code().name, error.details()) from None
 
-    def keys(self, prefix: bytes) -> Iterator[tuple[str, str]]:
-        """Yield each key with the prefix and no lease, and its value, as of one revision."""
-        end = prefix.rstrip(b"\xff")
-        end = end[:-1] + bytes([end[-1] + 1]) if end else b"\0"
-        start, revision, more = prefix or b"\0", 0, True
-        while more:
-            bounds = {"key": encoded(start), "range_end": encoded(end)}
-            page = self.call("kv/range", **bounds, limit=PAGE, revision=revision)
-            revision = revision or page["header"]["revision"]
-            found = page.get("kvs", [])
-            more = page.get("more", False)
-            for row in found:
-                if int(row.get("lease", 0)) == 0:
-                    yield row["key"], row.get("value", "")
-            if found:
-                start = base64.b64decode(found[-1]["key"]) + b"\0"
+    def header(self, prefix: bytes) -> Message:
+        """Return the cluster ID, which is 0 for kine, and the current revision."""
+        return self.call("KV/Range", 10, key=prefix or b"\0").header
 
-    def put(self, rows: Sequence[tuple[str, str]]) -> None:
+    def first_key(self, start: bytes, end: bytes) -> bytes | None:
+        found = self.call("KV/Range", key=start or b"\0", range_end=end, limit=1).kvs
+        return found[0].key if found else None
+
+    def scan(self, prefix: bytes, revision: int = 0) -> Iterator[Message]:
+        """Yield the KeyValue of each key with a prefix, as of one revision."""
+        start, end, limit, missing = prefix or b"\0", prefix_end(prefix), 100, None
+        while True:
+            page = self.call("KV/Range", key=start, range_end=end, limit=limit, revision=revision)
+            revision = revision or page.header.revision
+            missing = (page.count if missing is None else missing) - len(page.kvs)
+            yield from page.kvs
+            if not page.more:
+                break
+            start = page.kvs[-1].key + b"\0"
+            limit = min(MAX_PAGE_KEYS, 1 + limit * PAGE_BYTES // page.ByteSize())
+        if missing > 0:
+            raise CommandError(f"{self.url} listed {missing} keys fewer than it counted")
+
+    def keys(self, prefix: bytes) -> Iterator[tuple[bytes, bytes]]:
+        """Yield each key with the prefix and no lease, and its value."""
+        return ((kv.key, kv.value) for kv in self.scan(prefix) if not kv.lease)
+
+    def put(self, rows: Sequence[tuple[bytes, bytes]]) -> None:
         """Create all keys in one transaction, or none if any exists."""
         response = self.call(
-            "kv/txn",
-            compare=[{"key": key, "target": "VERSION", "version": 0} for key, _ in rows],
-            success=[{"request_put": {"key": key, "value": value}} for key, value in rows],
+            "KV/Txn",
+            compare=[{"key": key, "version": 0} for key, _ in rows],
+            success=[put(key, value=value) for key, value in rows],
         )
-        if not response.get("succeeded"):
+        if not response.succeeded:
             raise CommandError(f"another client writes to {self.url}")
+
+    def other_prefixes(self, prefix: bytes) -> Iterator[bytes]:
+        """Yield the directories and keys outside a prefix, with one request for each."""
+        # kine has no open-ended ranges, and its keys are text.
+        is_kine = self.header(prefix).cluster_id == 0
+        start, end = (b"\1", "\U0010ffff".encode()) if is_kine else (b"", b"\0")
+        if self.first_key(start, end) is None:
+            raise CommandError(f"{self.url} lists no keys at all")
+        while start != b"\0" and (key := self.first_key(start, end)):
+            known = [skipped for skipped in (prefix, *BOOKKEEPING) if key.startswith(skipped)]
+            slash = key.find(b"/", max(1, len(os.path.commonprefix([key, prefix]))))
+            if known:
+                start = prefix_end(known[0])
+            elif slash < 0:
+                yield key
+                start = key + b"\0"
+            else:
+                yield key[: slash + 1]
+                start = prefix_end(key[: slash + 1])
+
+    def warn_of_other_prefixes(self, prefix: bytes) -> None:
+        names: list[str] = []
+        try:
+            for other in self.other_prefixes(prefix):
+                if len(names) == MAX_OTHER_PREFIXES:
+                    names.append("and more")
+                    break
+                names.append(shown(other))
+        except CommandError as error:
+            warn(f"could not look for keys outside {shown(prefix)}: {error}")
+        if names:
+            warn(f"keys outside {shown(prefix)} are left out: {', '.join(names)}")
