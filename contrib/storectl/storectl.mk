@@ -5,7 +5,8 @@
 TOOLS_DIR ?= $(datadir)/store
 TOOLS_BINDIRS ?= $(bindir) $(if $(filter /usr/lib/postgresql/%,$(bindir)),/usr/local/bin)
 TOOLS_PROGRAMS = storectl/bin/storectl kubernetes/manifests kubernetes/etcd-copy
-TOOLS_DATA_DIRS = monitoring storectl/storectl storectl/storectl/commands storectl/storectl/manifest
+TOOLS_DATA_DIRS = monitoring storectl/storectl storectl/storectl/commands storectl/storectl/manifest \
+	storectl/storectl/mirror
 
 # "make install with_tools=no" installs the extension alone.
 ifneq ($(with_tools),no)

@@ -226,6 +226,7 @@ my @calls = (
 	'SELECT store.check_members(), store.export_access(), store_internal.raft_probe()',
 	q{SELECT store.field('{}', '{a}'), store.field_index_ddl('Pod', '{a}')},
 	'TABLE store.certificates; TABLE store.member_config',
+	q{TABLE store.mirrors; SELECT store_internal.sees_prefix('/')},
 	q{SELECT store_internal.find_garbage('{00000000-0000-0000-0000-000000000000}', 1, 0)},
 	q{SELECT store.patch('Pod', 'a', '{}', 'n', 'v1', 'merge', NULL, 'operator', NULL, false,
 		'status')},

@@ -51,6 +51,7 @@ my %FUNCTIONS = (
 	raft_identity => [ 'identity', '' ],
 	raft_bytes => [ 'identity', q{'{"a": 1}'} ],
 	raft_stream => [ 'peer', undef ],    # gives the connection away
+	sees_prefix => [ 'read', q{'/'} ], check_mirror_gaps => [ 'read', '0, 0, NULL' ],
 	grant_added => [ 'warned', q{'none', 'role0'} ],
 	find_garbage => [ 'garbage', q{'{}', 1, 0} ],
 	snapshot => [ 'read', '', 'partly' ], etcd_snapshot => [ 'keys', 'current_user', 'partly' ],

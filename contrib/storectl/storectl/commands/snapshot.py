@@ -147,17 +147,13 @@ def restore(options: Namespace) -> Exit:
     session = connect(options)
     if session.value("SHOW is_superuser") != "on":
         raise CommandError("restoring requires a superuser", "Use --certs certs/admin.")
-    others = {m["name"]: session.to_member(m) for m in session.members() if not m["is_self"]}
+    others = session.to_other_members()
     source = nullcontext(options.file) if options.on_server else uploaded(session, options.file)
     with source as path:
         query = "SELECT store.restore_snapshot(%s, %s) AS revision"
         session.run_long("checking the snapshot", query, str(path), True)
         confirm(options, "The members will form a new cluster with the data of the snapshot.")
-        for name in others:
-            session.run_long(f'removing member "{name}"', "SELECT store.remove_member(%s)", name)
-        result = session.run_long("restoring", query, str(path), False)[0]
-    conninfo = next(m["conninfo"] for m in session.members() if m["is_self"])
-    for name, other in others.items():
-        other.run_long(f'rebuilding member "{name}"', "SELECT store.rejoin(%s)", conninfo)
+        with session.as_only_member(others):
+            result = session.run_long("restoring", query, str(path), False)[0]
     report(options, result, f"restored; revisions continue after {result['revision']}")
     return Exit.OK

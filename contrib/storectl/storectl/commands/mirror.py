@@ -1,0 +1,129 @@
+"""Copy the keys of a running etcd or kine, and keep following it.
+
+  storectl mirror https://etcd:2379 --from-ca ca.crt --from-cert client.crt --from-key client.key
+  storectl mirror unix:///var/lib/rancher/k3s/server/kine.sock --origin /edge
+  storectl mirror --status
+  storectl mirror http://etcd:2379 --cutover
+
+The source is only read.  The position is kept in the store, so repeating the
+command resumes the mirror.  To finish a migration, stop the source's clients
+and repeat the command with --cutover.
+"""
+
+import codecs
+import os
+from argparse import ArgumentParser, Namespace
+from contextlib import closing, suppress
+from pathlib import Path
+
+from storectl import arguments
+from storectl.database import connect
+from storectl.errors import CommandError, Exit
+from storectl.output import Table, confirm, report
+
+STATUS = """
+    SELECT prefix, source, state, source_revision,
+        round(extract(epoch FROM lag), 2)::float8 AS lag_seconds, gaps
+    FROM store.mirrors ORDER BY prefix
+"""
+
+
+def configure(parser: ArgumentParser) -> None:
+    add = parser.add_argument
+    add("source", nargs="?", metavar="URL[,URL...]", help="endpoints of the source")
+    add("--prefix", default="/registry/", type=os.fsencode, help="(default: %(default)s)")
+    add("--origin", type=os.fsencode, help="replaces the prefix in the store, such as /blue")
+    add("--from-ca", metavar="FILE", help="CA of the source's certificate")
+    add("--from-cert", metavar="FILE", help="client certificate for the source")
+    add("--from-key", metavar="FILE", help="its private key")
+    add("--from-user", metavar="NAME", help="etcd user of the source")
+    add("--from-password-file", metavar="FILE", type=Path, help="its password, on the first line")
+    add("--relist", action="store_true", help="overwrite whatever differs from the source")
+    text = "move the store's revisions past the source's now instead of at the cutover"
+    add("--advance-revisions", action="store_true", help=text)
+    one_of = parser.add_mutually_exclusive_group().add_argument
+    one_of("--cutover", action="store_true", help="verify, carry leases, and end the mirror")
+    one_of("--status", action="store_true", help="list all mirrors with their lag")
+    one_of("--remove", action="store_true", help="delete a mirror and, unless cut over, its keys")
+    arguments.define(parser, run, confirms=True)
+
+
+def read_login(options: Namespace) -> tuple[str, str] | None:
+    if bool(options.from_user) != bool(options.from_password_file):
+        raise CommandError("--from-user and --from-password-file go together", code=Exit.USAGE)
+    if not options.from_user:
+        return None
+    data = options.from_password_file.read_bytes()
+    is_utf16 = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+    with suppress(UnicodeError):
+        text = data.decode("utf-16" if is_utf16 else "utf-8-sig")
+        if password := text.replace("\r", "\n").partition("\n")[0]:
+            return options.from_user, password
+    message = f"{options.from_password_file}: the first line must be a password in UTF-8"
+    raise CommandError(message, code=Exit.USAGE)
+
+
+def destination(options: Namespace, reserved: bytes) -> bytes:
+    prefix: bytes = options.prefix
+    if options.origin is not None:
+        if not (options.origin.startswith(b"/") and options.origin.strip(b"/")):
+            raise CommandError("--origin must be a path such as /blue", code=Exit.USAGE)
+        # As in --etcd-prefix, the final slash is optional.
+        options.prefix = prefix.rstrip(b"/") + b"/"
+        prefix = options.origin.rstrip(b"/") + b"/"
+    if not prefix.strip(b"\xff") or reserved.startswith(prefix) or prefix.startswith(reserved):
+        message = f'the prefix must not be empty or overlap "{reserved.decode()}"'
+        raise CommandError(message, 'Use "/" for all keys of Kubernetes.', Exit.USAGE)
+    return prefix
+
+
+def status(options: Namespace) -> Exit:
+    rows = connect(options).rows(STATUS)
+    table = [[name.upper() for name in row] for row in rows[:1]] + [[*r.values()] for r in rows]
+    report(options, rows, Table().format(table) or "No mirrors.")
+    return Exit.DEGRADED if any(row["state"] == "stalled" for row in rows) else Exit.OK
+
+
+def run(options: Namespace) -> Exit:
+    if bool(options.source) == (options.status or options.remove):
+        raise CommandError("give one of a source URL, --status and --remove", code=Exit.USAGE)
+    session = connect(options)
+    with closing(session.connection):
+        if not session.value("SELECT to_regclass('store.mirrors')"):
+            raise CommandError("mirroring requires version 0.2 of the extension store")
+    if options.status:
+        return status(options)
+
+    # Other commands import this module too, and should neither need gRPC nor wait for it.
+    from storectl.etcd import MIRROR_RECORDS, shown
+    from storectl.mirror.cutover import Cutover
+    from storectl.mirror.follower import Finished, Follower
+    from storectl.mirror.target import Conflict, Target
+
+    options.destination = destination(options, MIRROR_RECORDS)
+    name = shown(options.destination)
+    if options.remove:
+        target = Target(connect(options), options.destination)
+        if not target.value:
+            raise CommandError(f"there is no mirror of {name}", "See --status.")
+        confirm(options, f"This deletes the mirror of {name} and, unless cut over, its keys.")
+        while target.value:
+            with suppress(Conflict):
+                target.remove()
+            target.load()
+        report(options, {"removed": name}, f"removed the mirror of {name}")
+        return Exit.OK
+
+    follower = Follower(options, read_login(options))
+    try:
+        if options.cutover:
+            with follower.connected():
+                result = Cutover(follower).run()
+            text = "verified {keys} keys and carried {leases} leases;"
+            text += " revisions continue after {revision}, past the source's {source_revision}"
+            report(options, result, text.format_map(result))
+        else:
+            follower.run()
+    except Finished:
+        report(options, {"finished": name}, f"{name} has been cut over; nothing more is copied")
+    return Exit.OK

@@ -1,0 +1,175 @@
+"""Verifies a mirror and makes its keys ready for the source's clients.
+
+Every step can be repeated.  The checkpoint's phase pauses the following process meanwhile.
+"""
+
+import hashlib
+import time
+from collections import defaultdict
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+
+import psycopg2
+
+from storectl.errors import CommandError
+from storectl.etcd import Compacted, shown
+from storectl.etcd_messages import delete, pb, put
+from storectl.mirror import revisions
+from storectl.mirror.feed import Feed
+from storectl.mirror.follower import Follower
+from storectl.mirror.target import FLUSH_REQUESTS, decode
+
+# Longer than the 2 s between the leader election writes of Kubernetes' controllers.
+QUIET_SECONDS = 2.5
+# These providers authenticate the key along with the value.
+BOUND_TO_KEY = (b"k8s:enc:aesgcm:", b"k8s:enc:kms:")
+
+
+class Cutover:
+    def __init__(self, follower: Follower) -> None:
+        self.follower = follower
+        self.source = follower.source
+        self.target = follower.target
+        self.count = 0
+        self.leased: dict[bytes, int] = {}
+        self.outdated: set[bytes] = set()  # keys with a lower mod_revision than in the source
+
+    def catch_up(self, feed: Feed, *, must_be_quiet: bool) -> int:
+        """Apply the changes up to the source's current revision, and return that."""
+        goal: int = self.source.header(self.follower.prefix).revision
+        heard_at = time.monotonic()
+        # Without reliable progress notifications, only silence shows that nothing is pending.
+        patience = 60 if feed.trusts_progress else QUIET_SECONDS
+        while feed.revision < goal and time.monotonic() - heard_at < patience:
+            for event in self.follower.step(feed):
+                heard_at = time.monotonic()
+                key = self.follower.rename(event.kv.key)
+                if event.deleted and self.leased.pop(key, 0):
+                    self.count -= 1
+                elif must_be_quiet:
+                    message = f"a client still writes to the source: {shown(event.kv.key)}"
+                    raise CommandError(message, "Stop all API servers, and repeat the command.")
+        return max(goal, feed.revision)
+
+    def verify(self, revision: int) -> None:
+        """Compare every key and value of both sides."""
+        listed = []
+        with ThreadPoolExecutor(1) as pool:
+            contents = pool.submit(self.target.contents)
+            for kv in self.source.scan(self.follower.prefix, revision):
+                key, value = self.follower.rename(kv.key), kv.value
+                if value.startswith(BOUND_TO_KEY) and key != kv.key:
+                    message = f"{shown(kv.key)} could not be decrypted under another prefix"
+                    raise CommandError(message, "Migrate this cluster without --origin.")
+                listed.append((key, hashlib.sha256(value).digest(), kv.mod_revision, kv.lease))
+        stored, different = contents.result(), []
+        self.count, self.leased, self.outdated = len(listed), {}, set()
+        for key, digest, mod_revision, lease in listed:
+            ours = stored.pop(key, None)
+            if ours is None or ours.digest != digest or ours.lease:
+                different.append(key)
+            elif lease:
+                self.leased[key] = lease
+            elif ours.mod_revision < mod_revision:
+                self.outdated.add(key)
+        if different := sorted([*different, *stored]):
+            names = ", ".join(map(shown, different[:5]))
+            message = f"keys that differ from the source: {len(different)}, including {names}"
+            raise CommandError(message, "Add --relist to overwrite the store's copy.")
+
+    def grant(self, ttls: dict[int, int]) -> dict[int, int]:
+        """Create leases, and return the store's ID for each of the source's."""
+        keeps_ids = self.target.state.cluster_id != 0
+        requests = [
+            pb.LeaseGrantRequest(ttl=ttl, id=lease if keeps_ids else 0).SerializeToString()
+            for lease, ttl in ttls.items()
+        ]
+        answers, granted = self.target.submit("Lease/LeaseGrant", requests), {}
+        for lease, answer in zip(ttls, answers, strict=True):
+            if not answer.endswith(b"lease already exists"):
+                granted[lease] = decode("Lease/LeaseGrant", answer).id
+            elif self.target.call("Lease/LeaseKeepAlive", id=lease).ttl == ttls[lease]:
+                granted[lease] = lease  # from an earlier attempt, or another prefix of the source
+            else:
+                raise CommandError(f"the store has a different lease with the ID {lease:x}")
+        return granted
+
+    def ttl_of(self, lease: int) -> int:
+        """Return the granted TTL, or 0 if the lease has ended.  kine uses the TTL as the ID."""
+        if self.target.state.cluster_id == 0:
+            return lease
+        return int(self.source.call("Lease/LeaseTimeToLive", id=lease).granted_ttl)
+
+    def finish(self) -> int:
+        """Carry the leases and end the mirror.  Return the number of leases."""
+        keys = defaultdict(list)
+        for key, lease in self.leased.items():
+            keys[lease].append(key)
+        ttls = {lease: self.ttl_of(lease) for lease in keys}
+
+        # Keys can expire in the store from here on, so an interruption requires a relist.
+        revision, self.target.state.revision = self.target.state.revision, 0
+        for key, lease in self.leased.items():
+            if ttls[lease] <= 0:
+                self.target.add([delete(key)])
+                self.count -= 1
+        # Short leases are granted last and attached first, so that they do not expire meanwhile.
+        live = sorted((item for item in ttls.items() if item[1] > 0), key=lambda item: -item[1])
+        for start in range(0, len(live), FLUSH_REQUESTS):
+            granted = self.grant(dict(live[start : start + FLUSH_REQUESTS]))
+            for lease, ours in reversed(granted.items()):
+                for key in keys[lease]:
+                    self.target.add([put(key, lease=ours, ignore_value=True)])
+            self.target.commit()
+        if self.target.state.gap:
+            self.target.close_gap()
+        self.target.state.revision, self.target.state.phase = revision, "finished"
+        self.target.commit()
+        return len(live)
+
+    def settle(self) -> int:
+        """Make sure that the copy is final and its revisions are higher; return the source's."""
+        with self.follower.watch() as feed:
+            revision = self.catch_up(feed, must_be_quiet=False)
+            quiet_until = time.monotonic() + QUIET_SECONDS
+            self.verify(revision)
+            time.sleep(max(0, quiet_until - time.monotonic()))
+            revision = self.catch_up(feed, must_be_quiet=True)
+            if not revisions.is_past(self.target, revision):
+                revisions.confirm_advance(self.target, self.follower.options)
+                revisions.advance(self.target)
+            for key in sorted(self.outdated):
+                self.target.add([put(key, ignore_value=True)])
+            self.target.commit()
+            revision = self.catch_up(feed, must_be_quiet=True)
+        if not revisions.is_past(self.target, revision):
+            message = f"could not advance the store beyond revision {revision}"
+            raise CommandError(message, "New revisions start at the clock in microseconds.")
+        return revision
+
+    def release(self) -> None:
+        """Let the following process continue after a failure."""
+        with suppress(CommandError, psycopg2.Error):
+            self.target.load()
+            if self.target.state.phase == "cutover":
+                self.target.state.phase = "following"
+                self.target.commit()
+
+    def run(self) -> dict[str, int]:
+        self.follower.prepare()
+        self.follower.claim("cutover")
+        try:
+            try:
+                revision = self.settle()
+            except Compacted as error:
+                self.follower.note_compaction(error)
+                revision = self.settle()
+            leases = self.finish()
+        finally:
+            self.release()
+        return {
+            "keys": self.count,
+            "leases": leases,
+            "source_revision": revision,
+            "revision": self.target.revision,
+        }

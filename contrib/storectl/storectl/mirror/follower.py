@@ -1,0 +1,272 @@
+"""Copies a prefix and applies its changes, across failures of either side."""
+
+import hashlib
+import json
+import os
+import secrets
+import time
+from argparse import Namespace
+from collections.abc import Iterator
+from contextlib import closing, contextmanager, suppress
+
+import psycopg2
+
+from storectl.database import connect, describe, is_unavailable
+from storectl.errors import CommandError, Exit
+from storectl.etcd import MIRROR_RECORDS, Compacted, Etcd, shown
+from storectl.etcd_messages import Message, delete, prefix_end, put
+from storectl.mirror import revisions
+from storectl.mirror.feed import Feed
+from storectl.mirror.target import Conflict, Target, size_of
+from storectl.output import progress, warn
+
+BATCH_SECONDS = 0.05
+RETRY_SECONDS = 1
+REPORT_SECONDS = 60
+# The views store.mirrors and store.mirror_gaps have the same two constants.
+HEARTBEAT_SECONDS = 5
+DELAY_SECONDS = 15
+
+
+class Finished(Exception):
+    """The mirror was cut over, and must never write again."""
+
+
+def is_transient(error: Exception) -> bool:
+    if isinstance(error, CommandError):
+        return error.code == Exit.UNAVAILABLE
+    # OperationalError includes statements that were canceled for blocking the store's workers.
+    return is_unavailable(error) or isinstance(error, psycopg2.OperationalError)
+
+
+class Follower:
+    source: Etcd
+    target: Target
+
+    def __init__(self, options: Namespace, login: tuple[str, str] | None) -> None:
+        self.options = options
+        self.login = login
+        self.urls: list[str] = options.source.split(",")
+        self.prefix: bytes = options.prefix
+        self.owner = secrets.token_hex(8)
+        self.has_started = False
+
+    def rename(self, key: bytes) -> bytes:
+        return self.target.prefix + key[len(self.prefix) :]
+
+    def connect_source(self) -> Etcd:
+        """Try the endpoints in turn, beginning after the one that was used last."""
+        files = self.options.from_ca, self.options.from_cert, self.options.from_key
+        failures = []
+        for url in list(self.urls):
+            self.urls.append(self.urls.pop(0))
+            try:
+                source = Etcd(url, *files, self.login)
+                source.header(self.prefix)
+                return source
+            except CommandError as error:
+                if error.code != Exit.UNAVAILABLE:
+                    raise
+                failures.append(str(error))
+        raise CommandError("; ".join(failures), code=Exit.UNAVAILABLE)
+
+    @contextmanager
+    def connected(self) -> Iterator[None]:
+        session = connect(self.options)
+        with closing(session.connection):
+            self.target = Target(session, self.options.destination)
+            self.load()
+            self.source = self.connect_source()
+            with closing(self.source):
+                yield
+
+    def load(self) -> None:
+        self.target.load()
+        if self.target.state.phase == "finished":
+            raise Finished
+
+    def require_keys(self) -> None:
+        if self.source.first_key(self.prefix, prefix_end(self.prefix)) is None:
+            message = f"{self.source.url} has no keys with the prefix {shown(self.prefix)}"
+            raise CommandError(message, "Set --prefix to the API server's --etcd-prefix.")
+
+    def check_destination(self) -> None:
+        prefix, hint = self.target.prefix, "Choose another --origin."
+        for key in self.target.keys_between(MIRROR_RECORDS, prefix_end(MIRROR_RECORDS)):
+            other = key.removeprefix(MIRROR_RECORDS).partition(b"\0")[0]
+            if other.startswith(prefix) or prefix.startswith(other):
+                raise CommandError(f"{shown(prefix)} overlaps the mirror of {shown(other)}", hint)
+        if self.target.call("KV/Range", key=prefix, range_end=prefix_end(prefix), limit=1).kvs:
+            raise CommandError(f"the store already has keys with the prefix {shown(prefix)}", hint)
+
+    def check_source(self) -> None:
+        """Refuse to resume from a revision that means something else to this source."""
+        state, header = self.target.state, self.source.header(self.prefix)
+        hint = "Use --origin for another cluster, or --relist to overwrite the copy."
+        if (
+            state.cluster_id != header.cluster_id
+            or state.source_prefix != os.fsdecode(self.prefix)
+            or (not header.cluster_id and state.source not in self.urls)
+        ):
+            message = f"{shown(self.target.prefix)} was copied from a different cluster or prefix"
+            raise CommandError(message, hint)
+        if header.revision < state.revision:
+            message = f"the source's revision went back from {state.revision} to {header.revision}"
+            raise CommandError(message, hint)
+
+    def prepare(self) -> None:
+        self.source.warn_of_other_prefixes(self.prefix)
+        self.require_keys()
+        if not self.target.value:
+            self.check_destination()
+        elif not self.options.relist:
+            self.check_source()
+        revisions.prepare(self.target, self.source.header(self.prefix).revision, self.options)
+
+    def claim(self, phase: str) -> None:
+        """Take the checkpoint over from any process that is still writing it."""
+        cluster_id = self.source.header(self.prefix).cluster_id
+        is_new = not self.target.value
+        while not self.has_started:
+            self.load()
+            if is_new == bool(self.target.value):
+                raise Conflict("another process has just created or removed this mirror")
+            state = self.target.state
+            state.source, state.source_prefix = self.source.url, os.fsdecode(self.prefix)
+            state.cluster_id, state.phase = cluster_id, phase
+            if phase == "following":
+                state.owner = self.owner
+            if is_new or self.options.relist:
+                self.invalidate()
+            with suppress(Conflict):
+                self.target.commit()
+                self.has_started = True
+
+    def resume(self) -> None:
+        if self.target.state.phase == "cutover":
+            progress("paused for a cutover; if that was killed, repeat it or restart this command")
+        while self.target.state.phase == "cutover":
+            time.sleep(RETRY_SECONDS / 4)
+            self.load()
+        if self.target.state.owner != self.owner:
+            raise CommandError("another process has taken over or removed this mirror")
+        self.check_source()
+
+    def invalidate(self) -> None:
+        self.target.open_gap("relist" if self.target.value else "initial copy")
+        self.target.state.revision = 0
+
+    def relist(self) -> None:
+        """Write the differences from the source's current state."""
+        self.invalidate()
+        self.target.commit()
+        self.require_keys()
+        stored, written = self.target.contents(), 0
+        revision = self.source.header(self.prefix).revision
+        progress(f"copying {shown(self.prefix)} at revision {revision}")
+        for kv in self.source.scan(self.prefix, revision):
+            key = self.rename(kv.key)
+            old = stored.pop(key, None)
+            if old is None or old.lease or old.digest != hashlib.sha256(kv.value).digest():
+                self.target.add([put(key, value=kv.value)])
+                written += 1
+        for key in stored:
+            self.target.add([delete(key)])
+        self.target.state.revision = revision
+        self.target.commit()
+        progress(f"wrote {written} keys and deleted {len(stored)}")
+
+    def watch(self) -> closing[Feed]:
+        if not self.target.state.revision:
+            self.relist()
+        return closing(Feed(self.source, self.prefix, self.target.state.revision))
+
+    def apply(self, revision: int, events: list[Message]) -> None:
+        """Queue a transaction.  Keys get no lease, because the source reports their expiry."""
+        target = self.target
+        last = {self.rename(event.kv.key): event for event in events}
+        ops = [delete(key) if e.deleted else put(key, value=e.kv.value) for key, e in last.items()]
+        if len(ops) == 1 or target.fits(len(ops), size_of(ops)):
+            target.add(ops)
+            target.state.revision = revision
+            return
+
+        target.commit()
+        ops = list(target.merge_deletions(ops))
+        if target.fits(len(ops), size_of(ops)):
+            target.add(ops)
+        else:
+            warn(
+                f"splitting revision {revision} ({len(ops)} operations, {size_of(ops)} bytes);"
+                " raise store.etcd_max_txn_ops or store.etcd_max_request_bytes"
+            )
+            target.open_gap("split transaction")
+            for op in ops:
+                target.add([op])
+        target.state.revision = revision
+        target.commit()
+
+    def step(self, feed: Feed) -> list[Message]:
+        """Write the events that have arrived, and return them."""
+        time.sleep(BATCH_SECONDS)
+        target, transactions = self.target, feed.take()
+        if transactions and target.now() - target.state.synced_at > DELAY_SECONDS:
+            target.open_gap("delay")
+        for transaction in transactions:
+            self.apply(*transaction)
+        target.state.revision = feed.revision
+        is_due = abs(target.now() - target.state.updated_at) >= HEARTBEAT_SECONDS
+        if feed.synced_at:
+            target.state.synced_at = feed.synced_at + target.clock_offset
+        if time.time() - feed.synced_at >= HEARTBEAT_SECONDS:
+            target.fall_behind()
+        elif target.state.gap:
+            target.close_gap()
+        else:
+            target.state.gap_revision = 0
+        if target.batch or is_due:
+            target.commit()
+        return [event for _, events in transactions for event in events]
+
+    def note_compaction(self, error: Compacted) -> None:
+        warn(f"{error}; relisting and recording a gap in the history")
+        self.invalidate()
+        self.target.commit()
+
+    def follow(self) -> None:
+        """Return only after a compaction."""
+        reported_at = 0.0
+        try:
+            with self.watch() as feed:
+                while True:
+                    self.step(feed)
+                    if feed.synced_at and time.time() - reported_at >= REPORT_SECONDS:
+                        reported_at = time.time()
+                        lag = round(reported_at - feed.synced_at, 2)
+                        status = {"source_revision": feed.revision, "lag_seconds": lag}
+                        text = f"following at revision {feed.revision}, lag {lag} s"
+                        print(json.dumps(status) if self.options.json else text)
+        except Compacted as error:
+            self.note_compaction(error)
+
+    def run(self) -> None:
+        """Follow until the cutover.  Failures are retried once the mirror has started."""
+        problem = None
+        while True:
+            try:
+                with self.connected():
+                    if self.has_started:
+                        self.resume()
+                    else:
+                        self.prepare()
+                        self.claim("following")
+                    problem = None
+                    self.follow()
+            except Conflict:
+                continue
+            except (CommandError, psycopg2.Error) as error:
+                if not (self.has_started and is_transient(error)):
+                    raise
+                if problem != (problem := describe(error)):
+                    warn(f"{problem}; retrying")
+                time.sleep(RETRY_SECONDS)

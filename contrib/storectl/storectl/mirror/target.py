@@ -1,0 +1,252 @@
+"""Writes to the store, through the SQL entry point of the etcd API.
+
+A mirror's checkpoint is a key.  Every transaction compares and replaces it, so data and position
+change together, and nothing is applied twice or out of order, whichever process crashes.
+The views store.mirrors and store.mirror_gaps read these records.
+"""
+
+import io
+import json
+import secrets
+import struct
+import time
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from typing import NamedTuple
+
+from storectl.database import Session
+from storectl.errors import CommandError
+from storectl.etcd import MIRROR_RECORDS, shown, status_error
+from storectl.etcd_messages import COMPARE_VALUE, Message, classes_of, delete, pb, prefix_end, put
+
+BATCH_OPS = 120
+FLUSH_BYTES = 2_000_000
+FLUSH_REQUESTS = 100
+OP_FRAMING = 5  # bytes around an operation in a request
+RETRYABLE_CODES = (4, 14)  # DEADLINE_EXCEEDED and UNAVAILABLE
+SQL_ERROR = 255  # in place of a status code; an SQLSTATE and a message follow
+
+# psycopg2 puts parameters into the statement text, where logs and pg_stat_activity would show
+# Secrets.  COPY keeps them out.
+SETUP = """
+    SET default_transaction_isolation = 'read committed'; SET jit = off;
+    CREATE TEMPORARY TABLE requests (n integer, request bytea) ON COMMIT DELETE ROWS;
+    ALTER TABLE requests ALTER request SET STORAGE EXTERNAL
+"""
+SUBMIT = """
+    SELECT store_internal.etcd_calls(array_agg(%s::text), array_agg(request ORDER BY n),
+        array_agg(NULL::text)) AS answer FROM pg_temp.requests
+"""
+COPY_HEADER = b"PGCOPY\n\xff\r\n\0" + bytes(8)
+COPY_ROW = struct.Struct(">hiii")
+
+
+class Conflict(CommandError):
+    """Another process has written the checkpoint."""
+
+
+@dataclass
+class Checkpoint:
+    source: str = ""
+    source_prefix: str = ""
+    cluster_id: int = 0
+    owner: str = ""  # identifies the following process
+    phase: str = "following"  # or "cutover", "finished"
+    revision: int = 0  # the copy equals the source at this revision; 0 requires a relist
+    synced_at: float = 0  # the copy has all earlier changes; Unix time on the store's clock
+    updated_at: float = 0
+    gap: str = ""  # the reason for an open gap in the history
+    gap_revision: int = 0  # the store's revision when the copy was last current; 0 if it is
+    gap_since: float = 0
+    nonce: str = ""  # makes each written value unique
+
+
+class Stored(NamedTuple):
+    digest: bytes
+    mod_revision: int
+    lease: int
+
+
+def size_of(ops: Iterable[Message]) -> int:
+    return sum(op.ByteSize() + OP_FRAMING for op in ops)
+
+
+def key_of(op: Message) -> bytes:
+    return bytes(op.put.key or op.delete.key)
+
+
+def decode(method: str, answer: bytes) -> Message:
+    """Return the response in an answer of etcd_calls(), or raise its error."""
+    if answer[0] == 0:
+        return classes_of(method)[1].FromString(answer[1:])
+    text = answer[1:].decode(errors="replace")
+    can_retry = answer[0] in RETRYABLE_CODES or (answer[0] == SQL_ERROR and text.startswith("RS5"))
+    text = text[5:] if answer[0] == SQL_ERROR else text
+    error = status_error("store", "UNAVAILABLE" if can_retry else "FAILED", text)
+    if "permission denied" in text:
+        error.hint = f'Grant write-keys on the prefix, and on "{shown(MIRROR_RECORDS)}PREFIX".'
+    raise error
+
+
+class Target:
+    """The copy of one prefix.  After an error, only load() makes it usable again."""
+
+    def __init__(self, session: Session, prefix: bytes) -> None:
+        self.session = session
+        self.prefix = prefix
+        self.key = MIRROR_RECORDS + prefix
+        session.rows(SETUP)
+        self.submitted = 0
+        setting = "SELECT setting::int FROM pg_settings WHERE name = %s"
+        self.max_bytes: int = session.value(setting, "store.etcd_max_request_bytes")
+        self.max_ops: int = session.value(setting, "store.etcd_max_txn_ops")
+        now: float = session.value("SELECT date_part('epoch', clock_timestamp())")
+        self.clock_offset = now - time.time()
+        self.load()
+
+    def now(self) -> float:
+        return time.time() + self.clock_offset
+
+    def submit(self, method: str, requests: Sequence[bytes]) -> list[bytes]:
+        self.submitted += 1
+        if self.submitted % 1000 == 0:
+            # Autovacuum cannot freeze a temporary table, and this session may last for months.
+            self.session.rows("TRUNCATE pg_temp.requests")
+        rows = (COPY_ROW.pack(2, 4, n, len(data)) + data for n, data in enumerate(requests))
+        stream = io.BytesIO(b"".join([COPY_HEADER, *rows, b"\xff\xff"]))
+        with self.session.connection as connection, connection.cursor() as cursor:
+            cursor.copy_expert("COPY pg_temp.requests FROM STDIN (FORMAT binary)", stream, 1 << 18)
+            return [bytes(row["answer"]) for row in self.session.rows(SUBMIT, method)]
+
+    def call(self, method: str, /, **fields: object) -> Message:
+        """Send a request that contains no value."""
+        request = classes_of(method)[0](**fields).SerializeToString()
+        query = "SELECT store_internal.etcd_call(%s, %s)"
+        return decode(method, bytes(self.session.value(query, method, request)))
+
+    def load(self) -> None:
+        """Read the checkpoint, and discard all that is not written yet."""
+        response = self.call("KV/Range", key=self.key)
+        record = response.kvs[0] if response.kvs else pb.KeyValue()
+        self.value: bytes = record.value  # of the checkpoint, once the queue is written
+        self.revision: int = record.mod_revision  # the store's, at our last write
+        self.first_revision: int = record.create_revision or response.header.revision
+        self.queue: list[bytes] = []
+        self.batch: dict[bytes, Message] = {}
+        self.batch_bytes = 0
+        try:
+            self.state = Checkpoint(**json.loads(self.value or b"{}"))
+        except (ValueError, TypeError):
+            raise CommandError(f"key {shown(self.key)} is not a mirror's checkpoint") from None
+        self.fall_behind()
+
+    def contents(self) -> dict[bytes, Stored]:
+        with self.session.connection.cursor() as cursor:
+            cursor.execute(
+                "SELECT key, sha256(value), mod_revision, lease FROM store.keys"
+                " WHERE key >= %s AND key < %s",
+                (self.prefix, prefix_end(self.prefix)),
+            )
+            return {bytes(key): Stored(bytes(digest), *rest) for key, digest, *rest in cursor}
+
+    def keys_between(self, start: bytes, end: bytes) -> list[bytes]:
+        query = "SELECT key FROM store.keys WHERE key >= %s AND key < %s"
+        return [bytes(row["key"]) for row in self.session.rows(query, start, end)]
+
+    def fits(self, count: int, size: int) -> bool:
+        """Tell whether operations fit into one request, along with both checkpoints."""
+        total, group = max(1024, 2 * self.max_ops), max(1, self.max_ops // 2)
+        nested = min(group * (group - 1), total - total // group - 3)
+        overhead = 2 * len(self.value) + 3 * len(self.key) + 300
+        return count <= max(nested, self.max_ops - 1) and size + overhead <= self.max_bytes
+
+    def add(self, ops: Sequence[Message]) -> None:
+        """Queue operations that must be atomic.  Update the checkpoint afterwards.
+
+        They share a transaction with earlier ones unless a key repeats, so no version is lost.
+        """
+        by_key, size = {key_of(op): op for op in ops}, size_of(ops)
+        if not self.fits(len(ops), size):
+            message = f"{shown(key_of(ops[0]))} is too large for the store: {size} bytes"
+            raise CommandError(message, "Raise store.etcd_max_request_bytes.")
+        count = len(self.batch) + len(ops)
+        has_room = count <= BATCH_OPS and self.fits(count, self.batch_bytes + size)
+        if self.batch and not (has_room and self.batch.keys().isdisjoint(by_key)):
+            self.seal()
+            if len(self.queue) >= FLUSH_REQUESTS or sum(map(len, self.queue)) >= FLUSH_BYTES:
+                self.flush()
+        self.batch |= by_key
+        self.batch_bytes += size
+
+    def encoded_state(self) -> bytes:
+        self.state.updated_at = self.now()
+        self.state.nonce = secrets.token_hex(8)
+        return json.dumps(vars(self.state)).encode()
+
+    def enqueue(self, ops: Sequence[Message]) -> None:
+        guard = {"target": COMPARE_VALUE, "value": self.value} if self.value else {"version": 0}
+        request = pb.TxnRequest(compare=[{"key": self.key, **guard}], success=ops)
+        # With a read-only failure branch, the server would compare before applying the
+        # preceding requests.  This key never exists.
+        request.failure.append(delete(self.key + b"\0"))
+        self.queue.append(request.SerializeToString())
+
+    def seal(self) -> None:
+        ops, group = list(self.batch.values()), self.max_ops // 2
+        if len(ops) >= self.max_ops:
+            ops = [pb.Op(txn={"success": ops[i : i + group]}) for i in range(0, len(ops), group)]
+        value = self.encoded_state()
+        self.enqueue([*ops, put(self.key, value=value)])
+        self.value, self.batch, self.batch_bytes = value, {}, 0
+
+    def flush(self) -> None:
+        queue, self.queue = self.queue, []
+        for answer in self.submit("KV/Txn", queue):
+            response = decode("KV/Txn", answer)
+            if not response.succeeded:
+                raise Conflict(f"another process writes to the mirror of {shown(self.prefix)}")
+            self.revision = response.header.revision
+
+    def commit(self) -> None:
+        """Write the queued operations and the checkpoint."""
+        self.seal()
+        self.flush()
+
+    def merge_deletions(self, ops: Sequence[Message]) -> Iterator[Message]:
+        """Replace deletions of adjacent keys by ranges.  Nothing may be queued."""
+        deleted = {op.delete.key for op in ops if op.HasField("delete")}
+        keys = set(map(key_of, ops))
+        first = last = b""
+        for key in [*sorted(keys.union(self.keys_between(min(keys), max(keys)))), b""]:
+            if key in deleted:
+                first, last = first or key, key
+            elif first:
+                yield delete(first, None if first == last else last + b"\0")
+                first = b""
+        yield from (op for op in ops if op.HasField("put"))
+
+    def fall_behind(self) -> None:
+        """Note where a gap would begin, before further writes of the checkpoint hide that."""
+        if not self.state.gap:
+            self.state.gap_revision = self.state.gap_revision or self.revision
+
+    def open_gap(self, reason: str) -> None:
+        """Mark the history as unreliable since the copy was last current."""
+        self.fall_behind()
+        if not self.state.gap:
+            self.state.gap_since = self.state.synced_at
+        if self.state.gap in ("", "delay"):
+            self.state.gap = reason
+
+    def close_gap(self) -> None:
+        """Keep a copy of the checkpoint as the record of its gap."""
+        self.add([put(b"%s\0%d" % (self.key, self.state.gap_revision), value=self.encoded_state())])
+        self.state = replace(self.state, gap="", gap_revision=0, gap_since=0)
+
+    def remove(self) -> None:
+        """Delete the mirror's records and, unless it was cut over, its keys."""
+        ops = [delete(self.key, self.key + b"\1")]
+        if self.state.phase != "finished":
+            ops.append(delete(self.prefix, prefix_end(self.prefix)))
+        self.enqueue(ops)
+        self.flush()
