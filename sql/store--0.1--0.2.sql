@@ -1195,9 +1195,11 @@ BEGIN ATOMIC
 	SELECT t.at, t.resource_version, t.ordinal,
 		CASE WHEN before IS NULL THEN 'ADDED' WHEN after IS NULL THEN 'DELETED' ELSE 'MODIFIED' END,
 		t.origin, t.api_group, t.version, t.kind, t.namespace, t.name, field.*
-	FROM store_internal.transitions(store_internal.revision_since(since, kind),
-			store_internal.revision_since(coalesce(until, 'infinity'), kind),
-			kind, namespace, name, origin) AS t,
+	-- OFFSET makes the check run once, even if there are no changes.
+	FROM (SELECT * FROM store_internal.revision_since(since, kind) AS low,
+				store_internal.revision_since(coalesce(until, 'infinity'), kind) AS high
+			WHERE store_internal.check_mirror_gaps(low, high, origin) OFFSET 0) AS period,
+		store_internal.transitions(low, high, kind, namespace, name, origin) AS t,
 		store_internal.changed_fields(before, after,
 			t.origin <> 'sql' AND after ? 'unreadable') AS field
 	ORDER BY t.resource_version, t.ordinal, before IS NULL, field.path COLLATE "C";
