@@ -119,7 +119,7 @@ $leader->poll_query_until('postgres', "SELECT max(first_index) > $missed
   or BAIL_OUT('the log is not compacted');
 my $log_offset = -s $node->logfile;
 $node->start;
-$node->wait_for_log(qr/brought up to date by a copy/, $log_offset);
+$node->wait_for_log(qr/installed a Raft snapshot/, $log_offset);
 sql("SELECT store.wait_for($missed, '$PostgreSQL::Test::Utils::timeout_default s')");
 finds('tenant', "$PODS = 'moved1'", 4, 2);
 finds('tenant', "$PODS = 'node1'", 0, 2);
