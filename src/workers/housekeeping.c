@@ -33,6 +33,7 @@
 #include "common/compat.h"
 #include "executor/spi.h"
 #include "ipc/raft_queue.h"
+#include "pgstat.h"
 #include "protocol/command.h"
 #include "storage/event_history.h"
 #include "storage/retention.h"
@@ -299,6 +300,9 @@ look_at_history(uint64 floor)
 	if (leads && has_history())
 		wanted = history_wanted_floor(floor, now);
 	step = retention_step(kinds, floor, wanted);
+
+	/* This may be the last transaction before a long sleep. */
+	pgstat_force_next_flush();
 	worker_commit();
 	unfinished_step = step < wanted ? step : 0;
 	if (leads && (step > floor || is_due))
