@@ -547,6 +547,16 @@ COMMENT ON FUNCTION store_internal.restore_index IS
 CREATE TRIGGER index_restore BEFORE INSERT ON store.dumped_policies
 	FOR EACH ROW WHEN (NEW.cmd = 'INDEX') EXECUTE FUNCTION store_internal.restore_index();
 
+CREATE FUNCTION store_internal.undelete(object jsonb)
+RETURNS store.result
+LANGUAGE C VOLATILE PARALLEL UNSAFE
+AS 'MODULE_PATHNAME', 'store_undelete';
+COMMENT ON FUNCTION store_internal.undelete IS
+	'create a resource from a past state, with its uid; fails if the resource exists';
+
+INSERT INTO store_internal.new_privileges
+VALUES ('admin', 'EXECUTE ON FUNCTION store_internal.undelete');
+
 -- An import restores uids, so the history can have several deletions of one owner.
 CREATE OR REPLACE FUNCTION store_internal.deletion_of(owner text)
 RETURNS bigint

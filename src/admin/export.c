@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * export.c
- *	  store.export(), import()
+ *	  store.export(), import(), store_internal.undelete()
  *
  * Resources travel between clusters as objects.  An import is a put without the
  * preconditions uid and resourceVersion, so importing what is there already
@@ -43,6 +43,7 @@
 
 STORE_FUNCTION(store_export);
 STORE_FUNCTION(store_import);
+STORE_FUNCTION(store_undelete);
 
 /* How often an import says how far it is. */
 #define TELL_MS			2000
@@ -327,10 +328,10 @@ may_restore(const ResourceKey *key)
 }
 
 static Datum
-import_resource(FunctionCallInfo fcinfo, Jsonb *object)
+import_resource(FunctionCallInfo fcinfo, Jsonb *object, CommandOp op)
 {
 	static const char *const preconditions[] = {"uid", "resourceVersion"};
-	Command		command = {.op = COMMAND_PUT, .version = api_version()};
+	Command		command = {.op = op, .version = api_version()};
 	Preconditions stamps;
 
 	object_check(object, &command.key);
@@ -348,6 +349,13 @@ import_resource(FunctionCallInfo fcinfo, Jsonb *object)
 		command.has_uid = command.version >= 2;
 		command.uid = *DatumGetUUIDP(DirectFunctionCall1(uuid_in, CStringGetDatum(uid)));
 	}
+	else if (op == COMMAND_CREATE)
+		ereport(ERROR,
+				(errcode(may_restore(&command.key) ? ERRCODE_INVALID_PARAMETER_VALUE :
+						 ERRCODE_INSUFFICIENT_PRIVILEGE),
+				 errmsg("cannot restore %s with its uid", key_display(&command.key)),
+				 errdetail("This requires store.grant_admin(), and an object of at most %d kB "
+						   "with a uid and a resourceVersion.", STORE_MAX_OBJECT_KB)));
 	else
 		command.body = api_limit_size(command.body, "object");
 	return api_perform_as(fcinfo, &command, PERFORM_WHOLE);
@@ -365,7 +373,17 @@ store_import(PG_FUNCTION_ARGS)
 	object = PG_GETARG_JSONB_P(0);
 	result = JB_ROOT_IS_OBJECT(object) && member_value(&object->root, "key", &field) &&
 		!member_value(&object->root, "kind", &field) ?
-		import_key(fcinfo, object) : import_resource(fcinfo, object);
+		import_key(fcinfo, object) : import_resource(fcinfo, object, COMMAND_PUT);
 	tell_progress();
 	return result;
+}
+
+/* Like an import, but fails instead of replacing an object or ignoring the uid. */
+Datum
+store_undelete(PG_FUNCTION_ARGS)
+{
+	api_check_write("store_internal.undelete()");
+	api_check_argument(fcinfo, 0, "object");
+	api_require_version(2, "undelete");
+	return import_resource(fcinfo, PG_GETARG_JSONB_P(0), COMMAND_CREATE);
 }

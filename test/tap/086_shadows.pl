@@ -190,6 +190,7 @@ my @calls = (
 		store_internal.garbage('{00000000-0000-0000-0000-000000000000}', 1)},
 	'SELECT store.export()',
 	"SELECT store.import('$pod')",
+	q{SELECT store_internal.undelete((store.delete('Pod', 'a', 'n')).object)},
 	q{SELECT store.delete('Pod', 'a', 'n')},
 	"SELECT store.create('$pod')",
 	# keys: put a twice, read it now and at revision 1, all changes, lease 7

@@ -94,7 +94,7 @@ $prompt->pump until $out =~ /Continue\?/;
 sql(q{SELECT put('/q/widgets/shop/w', 'live')});
 $in = "y\n";
 $prompt->finish;
-like($out, qr/restored 0 of 1 objects: an object was created/, 'a concurrent write is reported');
+like($out, qr/skipped Widget.*Restored 0 of 1/s, 'a concurrent write is reported');
 is(sql(q{SELECT count(*) FROM store.keys WHERE value = 'live'}), 1, 'and not overwritten');
 
 sql(q{SELECT put('/r/namespaces/e', 'k8s:enc:aescbc:v1:key:x'), del('/r/namespaces/e')});

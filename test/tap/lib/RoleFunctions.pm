@@ -18,6 +18,7 @@ my %FUNCTIONS = (
 	compare_members => [ 'monitor', q{'[]'}, 'partly' ],
 	compact => [ 'admin', '1' ], leave => [ 'admin', '' ],
 	(map { $_ => [ 'admin', q{'nobody'} ] } qw(remove_member promote transfer_leadership)),
+	undelete => [ 'admin', q{'{}'} ],
 	stat_reset => [ 'admin', '' ], verify => [ 'admin', '' ],
 	join => [ 'superuser', q{'host=nowhere'} ],
 	rejoin => [ 'superuser', '' ],

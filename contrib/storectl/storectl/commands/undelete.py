@@ -1,4 +1,4 @@
-"""Restore a deleted object of an API server, or a namespace with its contents.
+"""Restore a deleted object, or a namespace with its contents.
 
   storectl undelete secret/db -n shop
   storectl undelete namespace/shop --at 10m --dry-run
@@ -8,20 +8,20 @@ Live objects are never overwritten, and an interrupted run can be repeated.
 """
 
 from argparse import ArgumentParser, Namespace
-from collections.abc import Iterator
-from graphlib import CycleError, TopologicalSorter
+from collections import Counter
 
 from storectl import arguments
 from storectl.database import Row, Session, connect
 from storectl.errors import CommandError, Exit
 from storectl.output import Table, confirm, printable, progress, report, warn
+from storectl.restore import label, owners_first, restore_keys, restore_resources
 from storectl.timeline import TIME_HELP, Target, add_target, resolve_target, resolve_time
 
 RESTORE = "restore"
 PLAN_COLUMNS = ("kind", "namespace", "name", "revision", "action")
 
 # The last state of key d.key, up to revision d.state, in which it was not terminating.
-INTACT = """
+KEY_INTACT = """
     SELECT * FROM (SELECT * FROM store.key_history
         WHERE key = d.key AND previous_create_revision = d.previous_create_revision
             AND previous_mod_revision <= d.state
@@ -29,22 +29,23 @@ INTACT = """
     WHERE object #>> '{metadata,deletionTimestamp}' IS NULL ORDER BY revision DESC LIMIT 1
 """
 
-DELETIONS = f"""
+KEY_DELETIONS = f"""
     SELECT d.key, d.origin, d.kind, i.revision - 1 AS revision,
         i.object ? 'unreadable' AS unreadable
     FROM (SELECT DISTINCT ON (key) *, previous_mod_revision AS state FROM store.key_history
         WHERE deleted AND api_group = %s AND kind = ANY (%s) AND coalesce(namespace, '') = %s
-            AND name = %s AND origin = coalesce(%s, origin)
+            AND name = %s
         ORDER BY key, revision DESC) AS d
-    LEFT JOIN LATERAL ({INTACT}) AS i ON true
+    LEFT JOIN LATERAL ({KEY_INTACT}) AS i ON true
 """
 
-STATES = f"""
+KEY_STATES = f"""
     SELECT d.key, d.kind, d.namespace, d.name, i.previous_mod_revision AS revision,
         length(i.previous_value) AS size, i.revision AS replaced, i.ordinal,
         object ? 'unreadable' AS unreadable, object #>> '{{metadata,uid}}' AS uid,
         jsonb_path_query_array(object,
             '$.metadata.ownerReferences[*].uid ? (@.type() == "string")') AS owners,
+        d.kind = 'ReplicaSet' AND object @? '$.spec.replicas ? (@ > 0)' AS has_replicas,
         CASE WHEN EXISTS (SELECT FROM store.keys WHERE key = d.key) THEN 'skip: exists'
             WHEN d.previous_lease <> 0 THEN 'skip: had an etcd lease'
             WHEN i.key IS NULL THEN 'skip: terminating throughout the history'
@@ -52,16 +53,60 @@ STATES = f"""
     FROM (SELECT *, previous_mod_revision AS state FROM store.key_history
         WHERE previous_mod_revision <= %s AND revision > %s
             AND (key = %s OR origin = %s AND namespace = %s)) AS d
-    LEFT JOIN LATERAL ({INTACT}) AS i ON true
-    ORDER BY d.namespace NULLS FIRST, d.key
+    LEFT JOIN LATERAL ({KEY_INTACT}) AS i ON true
+    ORDER BY d.namespace NULLS FIRST,
+        CASE WHEN object ? 'unreadable' THEN d.previous_create_revision END, d.key
 """
 
-# The server inserts the values into the request, which keeps Secrets out of statement logs.
-WRITE = """
-    SELECT store_internal.etcd_call('KV/Txn', string_agg(head || previous_value, '' ORDER BY n))
-    FROM unnest(%s, %s, %s) WITH ORDINALITY AS part (head, revision, ordinal, n)
-    LEFT JOIN store.key_history USING (revision, ordinal)
-    HAVING count(previous_value) = count(*)
+KEY_LOSSES = """
+    SELECT DISTINCT NULL AS key, origin, NULL AS kind, NULL AS revision FROM store.key_history
+    WHERE deleted AND namespace = %s AND at > %s
+"""
+
+# The same queries for origin "sql".  A key stands for all API versions of an object.
+RESOURCE_KEY = "ARRAY[d.api_group, d.kind, d.namespace, d.name]"
+SAME_RESOURCE = """
+    (api_group, version, kind, name) = (d.api_group, d.version, d.kind, d.name)
+        AND (namespace = d.namespace OR namespace IS NULL AND d.namespace IS NULL)
+"""
+
+RESOURCE_INTACT = f"""
+    SELECT * FROM (SELECT * FROM store.state_history
+        WHERE {SAME_RESOURCE} AND previous_version <= d.previous_version
+        ORDER BY resource_version DESC, ordinal DESC OFFSET 0) AS e
+    WHERE previous #> '{{metadata,uid}}' = d.previous #> '{{metadata,uid}}'
+        AND previous #>> '{{metadata,deletionTimestamp}}' IS NULL
+    ORDER BY resource_version DESC, ordinal DESC LIMIT 1
+"""
+
+RESOURCE_DELETIONS = f"""
+    SELECT {RESOURCE_KEY} AS key, 'sql' AS origin, d.kind, i.resource_version - 1 AS revision,
+        false AS unreadable
+    FROM (SELECT * FROM store.state_history
+        WHERE type = 'DELETED' AND api_group = %s AND kind = ANY (%s)
+            AND coalesce(namespace, '') = %s AND name = %s
+        ORDER BY resource_version DESC, ordinal DESC LIMIT 1) AS d
+    LEFT JOIN LATERAL ({RESOURCE_INTACT}) AS i ON true
+"""
+
+RESOURCE_STATES = f"""
+    SELECT d.kind, d.namespace, d.name, i.previous_version AS revision,
+        i.resource_version AS replaced, i.ordinal, false AS unreadable, false AS has_replicas,
+        i.previous #>> '{{metadata,uid}}' AS uid,
+        jsonb_path_query_array(i.previous,
+            '$.metadata.ownerReferences[*].uid ? (@.type() == "string")') AS owners,
+        CASE WHEN EXISTS (SELECT FROM store.resources WHERE {SAME_RESOURCE}) THEN 'skip: exists'
+            WHEN i.name IS NULL THEN 'skip: terminating throughout the history'
+            ELSE '{RESTORE}' END AS action
+    FROM store.state_history AS d LEFT JOIN LATERAL ({RESOURCE_INTACT}) AS i ON true
+    WHERE d.previous_version <= %s AND d.resource_version > %s
+        AND ({RESOURCE_KEY} = %s OR 'sql' = %s AND d.namespace = %s)
+    ORDER BY d.namespace NULLS FIRST, d.kind, d.name
+"""
+
+RESOURCE_LOSSES = """
+    SELECT NULL AS key, 'sql' AS origin, NULL AS kind, NULL AS revision FROM store.state_history
+    WHERE type = 'DELETED' AND namespace = %s AND at > %s LIMIT 1
 """
 
 
@@ -74,20 +119,32 @@ def configure(parser: ArgumentParser) -> None:
     arguments.define(parser, run, confirms=True)
 
 
-def find_deletion(session: Session, target: Target, origin: str | None) -> Row:
-    found = session.rows(
-        DELETIONS, target.kind.group, target.stored_kinds, target.namespace, target.name, origin
-    )
-    if not found:
+def can_read(session: Session, table: str) -> bool:
+    return bool(session.value("SELECT has_table_privilege(%s, 'SELECT')", table))
+
+
+def find_deletion(session: Session, target: Target, origin: str | None, since: str | None) -> Row:
+    """With "since", the target is a namespace, and later deletions in it count too."""
+    identity = (target.kind.group, target.stored_kinds, target.namespace, target.name)
+    found = []
+    for table, deletions, losses in (
+        ("store.key_events", KEY_DELETIONS, KEY_LOSSES),
+        ("store.states", RESOURCE_DELETIONS, RESOURCE_LOSSES),
+    ):
+        if can_read(session, table):
+            found += session.rows(losses, target.name, since) if since else []
+            found += session.rows(deletions, *identity)
+    origins = {row["origin"]: row for row in found if origin in (None, row["origin"])}
+    if not origins:
         raise CommandError(
-            f"found no deletion of {target} in the history of keys",
+            f"found no deletion of {target}",
             "It may be terminating, or have been deleted before the retained history."
-            " Restore objects that were written through SQL with store.import().",
+            " To restore only the contents of a namespace, use --at.",
         )
-    if len(found) > 1:
-        origins = printable(", ".join(row["origin"] for row in found))
-        raise CommandError(f"{target} was deleted in several origins: {origins}", "Use --origin.")
-    return found[0]
+    if len(origins) > 1:
+        names = printable(", ".join(origins))
+        raise CommandError(f"{target} was deleted in several origins: {names}", "Use --origin.")
+    return origins.popitem()[1]
 
 
 def check_namespace(session: Session, origin: str, name: str, *, must_exist: bool) -> None:
@@ -101,40 +158,15 @@ def check_namespace(session: Session, origin: str, name: str, *, must_exist: boo
         raise CommandError(f'namespace "{name}" was deleted', "Undelete or create it first.")
 
 
-def owners_first(states: list[Row]) -> list[Row]:
-    """Encrypted objects hide their references: assume that Secrets are owned and others own."""
-    index = {state["uid"]: i for i, state in enumerate(states)}
-    graph = {
-        i: {index[uid] for uid in state["owners"] or () if uid in index}
-        for i, state in enumerate(states)
-    }
-    while True:
-        try:
-            ordered = [states[i] for i in TopologicalSorter(graph).static_order()]
-            break
-        except CycleError as error:
-            owner, dependent = error.args[1][:2]
-            graph[dependent].remove(owner)
-
-    def stage(state: Row) -> int:
-        if state["namespace"] is None:
-            return 0
-        if state["unreadable"]:
-            return 3 if state["kind"] == "Secret" else 1
-        return 2
-
-    return sorted(ordered, key=stage)
-
-
 def warn_of_missing_owners(session: Session, origin: str, states: list[Row]) -> None:
     missing = {uid for state in states for uid in state["owners"]} - {s["uid"] for s in states}
-    query = "SELECT uid::text FROM store.keys WHERE origin = %s AND uid::text = ANY (%s)"
+    live = "(SELECT uid, 'sql' AS origin FROM store.resources)" if origin == "sql" else "store.keys"
+    query = f"SELECT uid::text FROM {live} AS live WHERE origin = %s AND uid::text = ANY (%s)"
     if missing:
         missing -= {row["uid"] for row in session.rows(query, origin, list(missing))}
     for state in states:
         if state["owners"] and missing.issuperset(state["owners"]):
-            name = printable(f"{state['kind']}/{state['name']}")
-            warn(f"found no owner of {name}; the garbage collector may delete it again")
+            warn(f"found no owner of {label(state)}; the garbage collector may delete it again")
 
 
 def check_complete(session: Session, revision: int, *, partial: bool) -> None:
@@ -149,13 +181,28 @@ def check_complete(session: Session, revision: int, *, partial: bool) -> None:
     warn(message)
 
 
-def make_plan(session: Session, target: Target, options: Namespace) -> list[Row]:
-    deletion = find_deletion(session, target, options.origin)
-    origin, revision = deletion["origin"], deletion["revision"]
+def warn_of_rollouts(states: list[Row]) -> None:
+    """The Deployment controller can see a Deployment before its ReplicaSets, in any write order.
+
+    It then finds the newest one by name, takes it for the only one, and scales it up fully.
+    """
+    active = Counter(uid for state in states if state["has_replicas"] for uid in state["owners"])
+    if names := ", ".join(label(state) for state in states if active[state["uid"]] > 1):
+        warn(
+            f"unfinished rollouts may exceed maxSurge: {names};"
+            " to prevent that, stop kube-controller-manager during the restore"
+        )
+
+
+def make_plan(session: Session, target: Target, options: Namespace) -> tuple[str, list[Row]]:
+    """Return the origin, and the states in the order in which to write them."""
+    at = resolve_time(session, options.at)
     contents = target.name if target.kind.label == "namespace" else None
-    check_namespace(session, origin, contents or target.namespace, must_exist=not contents)
-    if options.at:
-        at = resolve_time(session, options.at)
+    deletion = find_deletion(session, target, options.origin, at if contents else None)
+    origin, revision = deletion["origin"], deletion["revision"]
+    if origin != "sql":
+        check_namespace(session, origin, contents or target.namespace, must_exist=not contents)
+    if at:
         revision = session.value("SELECT store.revision_at(%s, %s)", at, deletion["kind"])
     elif revision is None:
         raise CommandError(f"the deletion of {target} began before the retained history")
@@ -165,75 +212,33 @@ def make_plan(session: Session, target: Target, options: Namespace) -> list[Row]
             raise CommandError(message, "Use --at with a time before the deletion.")
         warn(f"{message}; use --at if it had finalizers")
 
-    own = session.rows(STATES, revision, revision, deletion["key"], origin, None)
-    if not own:
-        raise CommandError(f"found no deleted state of {target} at that time")
-    if own[0]["replaced"] is None:
-        raise CommandError(f"the deletion of {target} began before the retained history")
-    # A terminating namespace has already lost contents, so go back to before that.
-    revision = min(revision, own[0]["replaced"] - 1)
+    query = RESOURCE_STATES if origin == "sql" else KEY_STATES
+    if origin == "sql" and can_read(session, "store.objects"):
+        # A live object of an API server also takes the name.
+        query = query.replace("store.resources", "store.objects")
+    for own in session.rows(query, revision, revision, deletion["key"], origin, None):
+        if own["replaced"] is None:
+            raise CommandError(f"the deletion of {target} began before the retained history")
+        # A terminating namespace has already lost contents, so go back to before that.
+        revision = min(revision, own["replaced"] - 1)
     if contents:
         check_complete(session, revision, partial=options.partial)
-    plan = owners_first(session.rows(STATES, revision, revision, deletion["key"], origin, contents))
-    warn_of_missing_owners(session, origin, [s for s in plan if s["action"] == RESTORE])
-    return plan
-
-
-def field(number: int, start: bytes, rest: int = 0) -> bytes:
-    """Encode a length-delimited protobuf field, except for its last "rest" bytes."""
-    head, length = [number << 3 | 2], len(start) + rest
-    while length > 0x7F:
-        head.append(length & 0x7F | 0x80)
-        length >>= 7
-    return bytes([*head, length]) + start
-
-
-def request_head(state: Row) -> bytes:
-    """Encode the part of an etcd TxnRequest that creates a key, up to the value."""
-    key, size = bytes(state["key"]), state["size"]
-    version_is_zero = field(3, key) + b"\x20\x00"
-    put = field(1, key) + field(2, b"", size)
-    return field(1, version_is_zero) + field(2, field(2, put, size), size)
-
-
-def batches(states: list[Row], max_ops: int, max_bytes: int) -> Iterator[list[Row]]:
-    start = total = 0
-    for i, state in enumerate(states):
-        size = len(request_head(state)) + state["size"]
-        if i > start and (i - start == max_ops or total + size > max_bytes):
-            yield states[start:i]
-            start, total = i, 0
-        total += size
-    yield states[start:]
-
-
-def restore(session: Session, states: list[Row]) -> None:
-    setting = "SELECT least(setting::int, boot_val::int) FROM pg_settings WHERE name = %s"
-    max_ops = session.value(setting, "store.etcd_max_txn_ops")
-    max_bytes = session.value(setting, "store.etcd_max_request_bytes") // 2
-    done = 0
-    for batch in batches(states, max_ops, max_bytes):
-        events = ([state[column] for state in batch] for column in ("replaced", "ordinal"))
-        response = bytes(session.value(WRITE, list(map(request_head, batch)), *events) or b"")
-        # A status byte precedes an error text, or the short header and then "succeeded".
-        if not response:
-            problem = "the history was compacted after the plan was made"
-        elif response[0] != 0:
-            problem = response[1:].decode(errors="replace")
-        elif not response.startswith(b"\x10\x01", 3 + response[2]):
-            problem = "an object was created after the plan was made"
-        else:
-            done += len(batch)
-            continue
-        message = f"restored {done} of {len(states)} objects: {problem}"
-        raise CommandError(message, "Repeat the command to restore the rest.")
+    plan = owners_first(session.rows(query, revision, revision, deletion["key"], origin, contents))
+    if not plan:
+        raise CommandError(f"found no deleted state of {target} at that time")
+    states = [state for state in plan if state["action"] == RESTORE]
+    warn_of_missing_owners(session, origin, states)
+    warn_of_rollouts(states)
+    if contents and session.value("SELECT row_security_active('store.events')"):
+        progress("The plan omits objects that this role cannot read. Secrets need their own grant.")
+    return origin, plan
 
 
 def run(options: Namespace) -> Exit:
     session = connect(options)
     target = resolve_target(session, options)
     session.rows("SET jit = off; BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY")
-    plan = make_plan(session, target, options)
+    origin, plan = make_plan(session, target, options)
     session.rows("COMMIT")
 
     shown = [{column: state[column] for column in PLAN_COLUMNS} for state in plan]
@@ -244,7 +249,11 @@ def run(options: Namespace) -> Exit:
         progress("Nothing to restore.")
     elif not options.dry_run:
         amount = "1 object" if len(states) == 1 else f"{len(states)} objects"
-        confirm(options, f"This writes {amount} directly, bypassing the API server's admission.")
-        restore(session, states)
-        progress(f"Restored {amount}.")
+        confirm(options, f"This writes {amount} directly, bypassing admission control.")
+        done = 0
+        try:
+            for _ in (restore_resources if origin == "sql" else restore_keys)(session, states):
+                done += 1
+        finally:
+            progress(f"Restored {done} of {amount}.")
     return Exit.OK
