@@ -163,6 +163,7 @@ help:
 	@echo 'make dear-calls      which calls delay others or take much memory? (MINUTES=n SEED=n)'
 	@echo 'make kubernetes      the commands of doc/kubernetes.md, with a real kube-apiserver'
 	@echo 'make kubernetes-cluster  kubectl while leaders are killed, and SQL beside it'
+	@echo 'make kubernetes-undelete restore a namespace under real controllers'
 	@echo 'make kubernetes-compare  the same CRDs and objects through SQL and kube-apiserver'
 	@echo 'make drill           Kubernetes and Patroni through reloads, restarts and replacements'
 	@echo 'make patroni         Patroni, with the endpoint for its etcd'

@@ -4,10 +4,13 @@
 # must be on the PATH: kube-apiserver, kube-controller-manager, kubectl; for the first one
 # also etcd, etcdctl, etcdutl.
 
-.PHONY: kubernetes kubernetes-cluster
+.PHONY: kubernetes kubernetes-cluster kubernetes-undelete
 kubernetes:
 	$(MAKE) tap PROVE_TESTS='test/tap/103_docs.pl :: doc/kubernetes.md doc/migration.md' \
 		PROVE_FLAGS=--verbose
 
 kubernetes-cluster:
 	$(MAKE) tap PROVE_TESTS=test/kubernetes/cluster.pl PROVE_FLAGS=--verbose
+
+kubernetes-undelete:
+	$(MAKE) tap PROVE_TESTS=test/kubernetes/undelete.pl PROVE_FLAGS=--verbose
