@@ -1,6 +1,7 @@
 # demo-kubernetes.sh
 #	  The tour of "scripts/demo kubernetes": an unchanged kube-apiserver on
-#	  three nodes, a leader that is killed under it, and SQL over its objects.
+#	  three nodes.  Deploy, break the application, find the change in SQL, delete
+#	  the namespace, restore it, and survive the loss of the leader.
 #
 # Sourced by scripts/demo, when three nodes run.  There are no machines for the
 # Pods, so it makes two Nodes, and binds the Pods to them in place of a scheduler.
@@ -36,6 +37,31 @@ start_program()
 	tour_pids="$tour_pids $!"
 }
 
+show_storectl()
+{
+	say ""
+	say "  \$ storectl $*"
+	"$BINDIR/storectl" "$@" --dsn "host=$CLUSTER port=$(node_port 2) user=postgres"
+}
+
+inventory()
+{
+	kubectl get deployments,replicasets,statefulsets,services,secrets,configmaps -n shop \
+		-o custom-columns=:metadata.name,:metadata.uid,:data
+}
+
+is_restored()
+{
+	[ "$(inventory)" = "$before" ]
+}
+
+# Remove the Pods in place of a kubelet; fails until the namespace is gone.
+finish_deletion()
+{
+	kubectl delete pods --all -n shop --force &>/dev/null
+	kubectl wait --for=delete namespace/shop --timeout=5s &>/dev/null
+}
+
 is_ready()
 {
 	[ "$(kubectl get --raw /readyz 2>/dev/null)" = ok ]
@@ -63,7 +89,7 @@ bind_pods()
 
 # ----------------------------------------------------------------------------
 
-chapter "Each of them is an etcd, too"
+chapter "Each server also serves the etcd API"
 read -r -a ports < <(free_ports 5)
 servers=
 for n in 1 2 3; do
@@ -78,10 +104,10 @@ for n in 1 2 3; do
 	SQL
 	say "  node$n: store.etcd_listen = '$address'"
 	wait_until 30 curl -s -f -o "$KUBE/health" "http://$address/health" ||
-		die "node$n does not serve clients of etcd"
+		die "node$n does not serve etcd clients"
 done
 
-chapter "An unchanged Kubernetes on them"
+chapter "An unmodified Kubernetes control plane, with encrypted Secrets"
 openssl genrsa -out "$KUBE/key" 2>/dev/null
 token=$(od -An -N16 -tx1 /dev/urandom | tr -d ' \n')
 (umask 077 && say "$token,admin,1,system:masters" >"$KUBE/tokens")
@@ -93,9 +119,16 @@ cat >"$KUBECONFIG" <<CONFIG
  users: [{name: admin, user: {token: $token}}]}
 CONFIG
 chmod 600 "$KUBECONFIG"
-# (nothing calls the address that it advertises, which may not be a loopback one)
+(umask 077 && cat >"$KUBE/encryption") <<CONFIG
+apiVersion: apiserver.config.k8s.io/v1
+kind: EncryptionConfiguration
+resources:
+- resources: [secrets]
+  providers: [{aesgcm: {keys: [{name: demo, secret: "$(openssl rand -base64 32)"}]}}]
+CONFIG
 start_program "$KUBE_APISERVER" --etcd-servers="${servers#,}" \
-	--bind-address=127.0.0.1 --secure-port="${ports[3]}" --advertise-address=192.0.2.1 \
+	--bind-address=127.0.0.1 --secure-port="${ports[3]}" --advertise-address=127.0.0.1 \
+	--endpoint-reconciler-type=none --encryption-provider-config="$KUBE/encryption" \
 	--cert-dir="$KUBE/certificates" --token-auth-file="$KUBE/tokens" --authorization-mode=RBAC \
 	--service-cluster-ip-range=10.96.0.0/16 --service-account-issuer=https://demo \
 	--service-account-key-file="$KUBE/key" --service-account-signing-key-file="$KUBE/key"
@@ -108,13 +141,51 @@ for n in 1 2; do
 	say "{\"apiVersion\": \"v1\", \"kind\": \"Node\", \"metadata\": {\"name\": \"machine$n\"}}"
 done >"$KUBE/nodes"
 kubectl create -f "$KUBE/nodes" >/dev/null
+
+chapter "Deploy a shop"
 show_kubectl apply -f scripts/demo-data/shop.jsonl
+show_kubectl create secret generic database -n shop --from-literal=password=swordfish
 wait_until 120 bind_pods 9 || die "there are no Pods"
 show_kubectl get pods -n shop -o wide
 
 # ----------------------------------------------------------------------------
 
-chapter "The leader dies, and kubectl notices nothing"
+chapter "Break it"
+show_kubectl set selector -n shop service/frontend app.kubernetes.io/name=fronted
+node_sql 2 "SELECT store.barrier()" >/dev/null
+say ""
+say "The frontend is unreachable now.  Which Services select no Pod?"
+show 2 "SELECT name FROM store.objects s
+WHERE kind = 'Service' AND namespace = 'shop' AND NOT EXISTS (
+    SELECT FROM store.objects p
+    WHERE (p.kind, p.origin, p.namespace) = ('Pod', s.origin, s.namespace)
+        AND p.labels @> (s.object #> '{spec,selector}'));"
+
+chapter "Find the change in SQL"
+say "\"recommendations\" was never deployed.  What happened to \"frontend\"?"
+show 2 "SELECT at::time(0), kind, name, path, old_value, new_value, manager
+FROM store.changes(store.history_start(), namespace => 'shop')
+WHERE type = 'MODIFIED' AND kind <> 'Pod' AND path LIKE '/spec/%';"
+show_storectl history service/frontend -n shop
+show_kubectl set selector -n shop service/frontend app.kubernetes.io/name=frontend
+
+chapter "Delete the namespace"
+before=$(inventory)
+show_kubectl delete namespace shop --wait=false
+wait_until 180 finish_deletion || die "the namespace was not deleted"
+show_kubectl get deployments,services,secrets,pods -n shop
+
+chapter "Bring it back"
+show_storectl undelete namespace/shop --yes
+wait_until 60 is_restored || die "the restored objects differ from the deleted ones"
+show_kubectl get deployments,services,secrets -n shop
+show_kubectl get secret database -n shop -o 'go-template={{.data.password|base64decode}}'
+say ""
+say "The uids are the same as before, and store never saw the Secret unencrypted."
+
+# ----------------------------------------------------------------------------
+
+chapter "Kill the leader: kubectl keeps working"
 kubectl get pods -n shop -w --request-timeout=0 --output-watch-events >"$KUBE/watch" 2>&1 &
 tour_pids="$tour_pids $!"
 wait_until 30 grep -q ADDED "$KUBE/watch" || die "there is no watch"
@@ -131,28 +202,10 @@ has_seen_more()
 }
 wait_until 120 has_seen_more || die "the watch has ended: $(tail -n 3 "$KUBE/watch")"
 say ""
-say "What the watch saw since:"
+say "Events since then:"
 tail -n "+$((seen + 1))" "$KUBE/watch" | sed 's/^/  /'
 wait_until 60 bind_pods 12 || die "Pods are missing"
 node_start "$leader"
 say ""
 say "node$leader is back."
-
-# ----------------------------------------------------------------------------
-
-if [ -e examples/cluster.sql ]; then
-	chapter "Questions that kubectl cannot answer"
-	say "All of examples/cluster.sql, and the beginning of each answer:"
-	wait_until 60 node_sql "$leader" "SELECT store.barrier()" >/dev/null 2>&1 ||
-		die "node$leader does not catch up"
-	# a paragraph of the file is a question, and its comment says which
-	for question in $(seq 10); do
-		awk -v RS= -v start="-- $question. " 'index($0, start) == 1' examples/cluster.sql \
-			>"$KUBE/question.sql"
-		say ""
-		sed -n 's/^-- \(.*\)/  \1/p' "$KUBE/question.sql"
-		node_psql "$leader" -q -v ON_ERROR_STOP=1 -P pager=off -f "$KUBE/question.sql" \
-			>"$KUBE/answer"
-		sed -n '1,10p' "$KUBE/answer" | cut -c 1-160
-	done
-fi
+say "examples/cluster.sql has more queries that kubectl cannot answer."

@@ -185,20 +185,6 @@ borrow_packages()
 	done
 }
 
-# Find the programs of Kubernetes, on the PATH or where these variables say.
-find_kubernetes()
-{
-	: "${KUBE_APISERVER:=kube-apiserver}" "${KUBECTL:=kubectl}"
-	: "${KUBE_CONTROLLER_MANAGER:=kube-controller-manager}"
-	KUBE_APISERVER=$(command -v "$KUBE_APISERVER") && KUBECTL=$(command -v "$KUBECTL") &&
-		KUBE_CONTROLLER_MANAGER=$(command -v "$KUBE_CONTROLLER_MANAGER") && return
-	die "needs kube-apiserver, kube-controller-manager and kubectl on the PATH, or where
-KUBE_APISERVER, KUBE_CONTROLLER_MANAGER and KUBECTL say.  They are some 350 MB to download:
-  https://dl.k8s.io/v1.37.3/kubernetes-server-linux-amd64.tar.gz
-or, with Go, 20 minutes to build from https://github.com/kubernetes/kubernetes:
-  make WHAT='cmd/kube-apiserver cmd/kube-controller-manager cmd/kubectl'"
-}
-
 # ----------------------------------------------------------------------------
 # The workshop
 # ----------------------------------------------------------------------------

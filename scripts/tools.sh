@@ -20,6 +20,7 @@ RUFF_VERSION=0.17.8
 MYPY_VERSION=2.5.0
 PYTHON_LINTERS=ruff-$RUFF_VERSION-mypy-$MYPY_VERSION
 GO_VERSION=1.26
+KUBERNETES_VERSION=1.34.3
 ETCD_VERSION=3.7.4
 KINE_VERSION=0.17.8
 
@@ -203,14 +204,40 @@ provide_postgresql()
 	say "$STORE_CACHE/postgresql-$1/bin/pg_config"
 }
 
-# Print the directory of kube-apiserver, kube-controller-manager and kube-scheduler.
+download_kubernetes()
+{
+	local architecture program url
+
+	architecture=$(uname -m | sed 's/x86_64/amd64/; s/aarch64/arm64/')
+	mkdir -p "$1/bin" && cd "$1/bin" || return
+	for program in kube-apiserver kube-controller-manager kube-scheduler kubectl; do
+		url=${KUBERNETES_URL:-https://dl.k8s.io/release}
+		url+=/v$KUBERNETES_VERSION/bin/linux/$architecture/$program
+		say "Downloading $url"
+		curl -fsSL --retry 3 --connect-timeout 20 -O "$url" -O "$url.sha256" &&
+			say "$(cat "$program.sha256")  $program" | sha256sum --check &&
+			chmod +x "$program" || return
+	done
+}
+
+# Without micromamba, use the official release, or its mirror at $KUBERNETES_URL.
+install_kubernetes()
+{
+	if [ -z "${KUBERNETES_URL:-}" ] && command -v micromamba >/dev/null; then
+		install_from_conda "kubernetes=$KUBERNETES_VERSION" "$1"
+	else
+		download_kubernetes "$1"
+	fi
+}
+
+# Print the path of the Kubernetes program $1.  If it is not on the PATH, install it.
 provide_kubernetes()
 {
-	local program
+	local name=kubernetes-$KUBERNETES_VERSION
 
-	if program=$(command -v "${KUBE_APISERVER:-kube-apiserver}"); then
-		dirname "$program"
-	else
-		cached kubernetes install_from_conda kubernetes-server && say "$STORE_CACHE/kubernetes/bin"
-	fi
+	command -v "$1" && return
+	[[ $1 != */* ]] || die "$1 is not an executable file"
+	cached "$name" install_kubernetes ||
+		die "could not install Kubernetes; put $1 on the PATH, or set KUBERNETES_URL to a mirror"
+	say "$STORE_CACHE/$name/bin/$1"
 }
