@@ -382,6 +382,7 @@ store_import(PG_FUNCTION_ARGS)
 Datum
 store_undelete(PG_FUNCTION_ARGS)
 {
+	policy_check_admin("store_internal.undelete()");
 	api_check_write("store_internal.undelete()");
 	api_check_argument(fcinfo, 0, "object");
 	api_require_version(2, "undelete");

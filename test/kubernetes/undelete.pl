@@ -162,8 +162,8 @@ my $dsn = $follower->connstr('postgres') . ' user=oncall';
 my @undelete = (qw(undelete namespace/shop --yes --dsn), $dsn);
 succeeds(\@undelete, 'one command restores it');
 
-# There is no event to wait for: the controllers must do no damage during this time.
-sleep $OBSERVED_SECONDS;
+my @observe = (qw(wait -n shop --for=delete secret/db), "--timeout=${OBSERVED_SECONDS}s");
+like((capture(@kubectl, @observe))[2], qr/timed out/, 'the garbage collector spares a dependent');
 my $after = contents();
 is_deeply([ grep { !$before->{$_} } sort keys %$after ], [], 'no additional objects remain');
 is_deeply($after, $before, keys(%$before) . " objects are intact after $OBSERVED_SECONDS s");

@@ -50,7 +50,8 @@ CREATE ROLE oncall LOGIN;
 CREATE ROLE writer LOGIN;
 SELECT store.grant_admin('oncall'), store.grant_write('writer');
 CREATE FUNCTION owned_by(uid uuid) RETURNS jsonb RETURN jsonb_build_object('ownerReferences',
-	jsonb_build_array(jsonb_build_object('apiVersion', 'v1', 'kind', 'Pod', 'name', 'x', 'uid', uid)));
+	jsonb_build_array(
+		jsonb_build_object('apiVersion', 'v1', 'kind', 'Pod', 'name', 'x', 'uid', uid)));
 SELECT store.put(object('Namespace', NULL, 'shop'));
 SELECT store.put(object('Secret', 'shop', 'db', '{"data": {"a": "Yg=="}}'));
 SELECT store.put(object('Pod', 'shop', 'c', jsonb_build_object('spec', i)))
@@ -67,7 +68,7 @@ ok(collected(), 'the dependents are deleted');
 
 fails(undelete(qw(writer ns/shop -y)), 1, qr/permission denied/, 'a writer cannot choose uids');
 sql('GRANT EXECUTE ON FUNCTION store_internal.undelete TO writer');
-fails(undelete(qw(writer ns/shop -y)), 1, qr/grant_admin/, 'not even with the function');
+fails(undelete(qw(writer ns/shop -y)), 1, qr/administer/, 'not even with the function');
 unlike(fails(undelete(qw(oncall ns/shop)), 5, qr/Secrets need their own grant/, 'a partial plan'),
 	qr/Secret/, 'hides Secrets');
 is(sql($CONTENTS), '', 'nothing was written so far');
@@ -107,7 +108,8 @@ SELECT put('/r/deployments/shop/' || name,
 	object('Deployment', 'shop', name, '{}', jsonb_build_object('uid', md5(name)::uuid)))
 FROM unnest('{x,y}'::text[]) AS name;
 SELECT put('/r/replicasets/shop/' || name, object('ReplicaSet', 'shop', name,
-	format('{"spec": {"replicas": %s}}', right(name, 1))::jsonb, owned_by(md5(left(name, 1))::uuid)))
+	format('{"spec": {"replicas": %s}}', right(name, 1))::jsonb,
+	owned_by(md5(left(name, 1))::uuid)))
 FROM unnest('{x0,x3,y1,y3}'::text[]) AS name;
 SELECT del('/r/namespaces/shop');
 SELECT del(convert_from(key, 'UTF8')) FROM store.keys;
