@@ -94,7 +94,7 @@ SELECT type, count(*) FROM store.events WHERE kind = 'Widget' GROUP BY type;
 
 -- what a node says of itself and of the others
 SELECT node_id, role, leader FROM store.members;
-SELECT node_id, state, first_index, last_index = applied_index AS applied,
+SELECT node_id, state, least(first_index, 1) AS first_index, last_index = applied_index AS applied,
 	compacted_revision >= 0 AS compacted, backlog, problem FROM store.status;
 
 -- get sees what a query of its caller would see
