@@ -47,7 +47,7 @@ release_problem(void)
 	if (objects == NULL || strcmp(objects, STORE_RELEASE) == 0)
 		return "";
 	return psprintf("the extension's objects are of release %s and its library is of release %s:"
-					" run ALTER EXTENSION store UPDATE",
+					" once all members have this library, run ALTER EXTENSION store UPDATE",
 					objects, STORE_RELEASE);
 }
 

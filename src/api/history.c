@@ -46,7 +46,7 @@ STORE_FUNCTION(store_history_floor);
 STORE_FUNCTION(store_retention);
 
 #define GONE_HINT \
-	"Kinds listed in store.retention go back further if you pass the argument \"kind\". To keep more history, call store.retain()."
+	"Start from store.history_start(). Kinds listed in store.retention go back further if you pass the argument \"kind\". To keep more history, call store.retain()."
 
 typedef struct Bounds
 {

@@ -80,8 +80,9 @@ def destination(options: Namespace, reserved: bytes) -> bytes:
 def status(options: Namespace) -> Exit:
     rows = connect(options).rows(STATUS)
     table = [[name.upper() for name in row] for row in rows[:1]] + [[*r.values()] for r in rows]
-    report(options, rows, Table().format(table) or "No mirrors.")
-    return Exit.DEGRADED if any(row["state"] == "stalled" for row in rows) else Exit.OK
+    report(options, rows, Table().format(table) or "No mirror has started.")
+    is_healthy = rows and all(row["state"] != "stalled" for row in rows)
+    return Exit.OK if is_healthy else Exit.DEGRADED
 
 
 def run(options: Namespace) -> Exit:

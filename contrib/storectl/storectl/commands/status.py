@@ -15,7 +15,7 @@ from storectl import arguments
 from storectl.bundle import host_and_port
 from storectl.database import Row, Session, connect, describe
 from storectl.errors import Exit
-from storectl.output import Table, report
+from storectl.output import Table, report, warn
 
 FIELDS = ("cluster_id", "term", "commit_index", "applied_index", "protocol")
 HEADER = ("NAME", "ADDRESS", "STATE", "HEALTH", "LAG", "VERSION", "SIZE", "CERT EXPIRY", "PROBLEMS")
@@ -85,4 +85,8 @@ def run(options: Namespace) -> Exit:
     health = {row["health"] for row in rows}
     if health == {"OK"}:
         return Exit.OK
-    return Exit.DEGRADED if health & {"OK", "WARNING"} else Exit.UNAVAILABLE
+    if health & {"OK", "WARNING"}:
+        return Exit.DEGRADED
+    if 2 * sum(row["state"] == "unreachable" for row in rows) >= len(rows):
+        warn('no quorum is reachable; start the other members, or see "Recover from quorum loss"')
+    return Exit.UNAVAILABLE
