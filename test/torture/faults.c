@@ -479,7 +479,10 @@ spoil_disk(int node, volatile int32_t *order, Random *random)
 	*order = 1;
 	(void) wait_in_phase(PHASE_TROUBLE, away_ms);
 	*order = 0;
-	bring_back(node);
+
+	/* PostgreSQL 18 can hang if its startup process panics during a crash restart. */
+	if (ask(node, "SELECT 1") != 1)
+		server_restart(node, "immediate");
 	node_release(node);
 	return true;
 }
