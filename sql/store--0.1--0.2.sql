@@ -889,6 +889,7 @@ BEGIN
 			) AS pair (copy, original), pg_attribute AS c JOIN pg_attribute AS o USING (attname)
 		WHERE c.attrelid = ('store.' || copy)::regclass AND c.attnum > 0
 			AND o.attrelid = ('store.' || original)::regclass
+		ORDER BY original
 	LOOP
 		EXECUTE statement;
 	END LOOP;
@@ -1027,14 +1028,14 @@ RETURNS timestamptz
 LANGUAGE C STABLE PARALLEL RESTRICTED COST 10000
 AS 'MODULE_PATHNAME', 'store_history_start';
 COMMENT ON FUNCTION store.history_start IS
-	'earliest time that history queries accept on this member, for one kind or for all';
+	'earliest time that history queries accept on this member, optionally for one kind';
 
 CREATE FUNCTION store.revision_at(at timestamptz, kind text DEFAULT NULL)
 RETURNS bigint
 LANGUAGE C STABLE PARALLEL RESTRICTED COST 10000
 AS 'MODULE_PATHNAME', 'store_revision_at';
 COMMENT ON FUNCTION store.revision_at IS
-	'revision that was current at a time, for one kind or for all';
+	'revision that was current at a time, optionally for one kind';
 
 CREATE FUNCTION store_internal.revision_since(since timestamptz, kind text)
 RETURNS bigint
