@@ -81,7 +81,12 @@ check_survivor('follower');
 # The instant before a leader finds out: it has taken the write into its log,
 # so nobody can say; the error says so.
 my $leader = $cluster->wait_for_leader;
+# A raft worker outlives its postmaster for a moment, and could still acknowledge.
+my @workers = map {
+	$_->safe_psql('postgres', q{SELECT pid FROM pg_stat_activity WHERE backend_type ~ 'store raft'})
+} $cluster->others($leader);
 $cluster->kill9($cluster->others($leader));
+kill 'KILL', @workers;
 my ($state, $error) = StoreCluster::sqlstate($leader,
 		"SET store.request_timeout = '1s';\nSELECT store.put("
 	  . StoreCluster::configmap('unknown', 1)

@@ -112,7 +112,7 @@ is($answers{$_}, 'Created', "full shared memory: $_ has its answer") for qw(one 
 for (qw(large transaction))
 {
 	is($answers{$_}, 'RS500', "$_: an error where the answer has no room");
-	like(${ $begun{$_}->{output} }, qr/is done.*No space left/s,
+	like(${ $begun{$_}->{output} }, qr/was committed.*No space left/s,
 		"$_: which says that it is done, and why");
 }
 is($node->safe_psql('postgres', $WORKER), $worker, 'the worker goes on');

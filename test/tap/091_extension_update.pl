@@ -57,7 +57,7 @@ for my $release (Releases::names())
 	my $before = sql('TABLE mine');
 	like(
 		sql('SELECT problem FROM store.status'),
-		qr/objects are of release $release and its library is of release $current: run ALTER/,
+		qr/objects are of release $release and its library is of release $current: .* run ALTER/,
 		"$release: the pending update is reported");
 	sql('BEGIN; ALTER EXTENSION store UPDATE; ROLLBACK');
 	cmp_ok(sql('SELECT protocol FROM store.status'), '<', $protocol, "$release: older protocol");

@@ -67,7 +67,10 @@ for my $round (1 .. 3)
 	StoreCluster::poll('its renewal', sub { renewal_of($used) ne $before });
 }
 is_deeply(try_everywhere($idle), [ ($INVALID) x 3 ], 'an unused token has expired');
+my $renewed = renewal_of($used);
+pass_minutes(50);
 is(try_token($other, $used), 'OK', 'a renewal counts on a member that never saw the token');
+StoreCluster::poll('the report of that member', sub { renewal_of($used) ne $renewed });
 
 # Streams outlive their token.
 my @tokens = map { log_in($home)->{token} } 1 .. 2;
