@@ -75,8 +75,9 @@ typedef struct ChangesRequest
 } ChangesRequest;
 
 /*
- * The state after a change is in the row if that is still of this revision, and else
- * in the next change of the key.  The state before it is that before its revision, in
+ * The state after a change is in the next change of the key, or else in the row.  That is
+ * searched backward, as in row_find(); an equality would let the planner drop the order.
+ * The state before it is that before its revision, in
  * which a transaction that deletes all keys may have put it.
  */
 #define BEFORE(column) \
@@ -90,8 +91,6 @@ static const char changes_query[] =
 	BEFORE("value") "," BEFORE("create_revision") "," BEFORE("mod_revision") ","
 	BEFORE("version") "," BEFORE("lease") ", e.ordinal"
 	" FROM %1$s AS e"
-	" LEFT JOIN store.keys AS k ON k.key OPERATOR(pg_catalog.=) e.key"
-	" AND k.mod_revision OPERATOR(pg_catalog.=) e.revision"
 	" LEFT JOIN LATERAL (SELECT * FROM %1$s AS next"
 	" WHERE next.key OPERATOR(pg_catalog.=) e.key"
 	" AND next.revision OPERATOR(pg_catalog.>=) e.revision"
@@ -99,7 +98,10 @@ static const char changes_query[] =
 	" OR next.ordinal OPERATOR(pg_catalog.>) e.ordinal)"
 	" ORDER BY next.revision USING OPERATOR(pg_catalog.<),"
 	" next.ordinal USING OPERATOR(pg_catalog.<) LIMIT 1) AS n"
-	" ON k.key IS NULL AND NOT e.deleted"
+	" ON NOT e.deleted"
+	" LEFT JOIN LATERAL (SELECT * FROM store.keys WHERE n.key IS NULL AND NOT e.deleted"
+	" AND key OPERATOR(pg_catalog.>=) e.key AND key OPERATOR(pg_catalog.<=) e.key"
+	" ORDER BY key USING OPERATOR(pg_catalog.>) LIMIT 1) AS k ON true"
 	" LEFT JOIN LATERAL (SELECT * FROM %1$s AS first"
 	" WHERE e.previous_mod_revision OPERATOR(pg_catalog.=) e.revision"
 	" AND first.key OPERATOR(pg_catalog.=) e.key"

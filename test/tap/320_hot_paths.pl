@@ -96,6 +96,13 @@ SELECT length(store_internal.etcd_call('KV/Range', '\\x0a03686f74', 'postgres'))
 SELECT trim(store.get('ConfigMap', 'hot', 'a', 'v1') ->> 'data');
 $entries_read
 SQL
+my ($n_rows, $n_entries) = split /\n/x, $node->safe_psql('postgres', <<"SQL");
+BEGIN;
+SELECT count(kv) FROM store_internal.etcd_changes($revisions[-1], 'hot', NULL, 0, '0s');
+$entries_read
+SQL
+is($n_rows, 100, 'a watcher catches up');
+cmp_ok($n_entries, '<', 5, 'without visiting old versions either');
 $_->quit for $report, $session;
 is($node->safe_psql('postgres', 'SELECT count(*) FROM store.verify() WHERE agrees'),
 	3, 'the members agree');
