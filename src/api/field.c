@@ -59,6 +59,7 @@ store_field(PG_FUNCTION_ARGS)
 bool
 field_can_match(const char *value)
 {
+	Oid			any_arguments = InvalidOid;
 	Oid			function;
 
 	if (value[0] == '{' || value[0] == '[' || strlen(value) > MAX_FIELD_BYTES ||
@@ -67,7 +68,7 @@ field_can_match(const char *value)
 
 	/* A role may have been granted store.list() without store.grant_read(). */
 	function = LookupFuncName(list_make2(makeString(STORE_SCHEMA), makeString("field")),
-							  -1, NULL, false);
+							  -1, &any_arguments, false);
 	return DatumGetBool(DirectFunctionCall2(has_function_privilege_id, ObjectIdGetDatum(function),
 											CStringGetTextDatum("EXECUTE")));
 }
