@@ -22,9 +22,10 @@ sub crowd
 
 	for (1 .. 20)
 	{
-		my ($in, $out, $err) = ("SELECT 'in';\n", '', '');
+		my ($in, $out, $err) = ('', '', '');
 		my $session = IPC::Run::start(
-			[ 'psql', '-XAtq', '-d', $node->connstr('postgres') . ' user=crowd' ],
+			[ 'psql', '-XAtq', -c => 'SELECT 1', -f => '-',
+				'-d', $node->connstr('postgres') . ' user=crowd' ],
 			'<', \$in, '>', \$out, '2>', \$err);
 
 		$session->pump until $out ne '' || $err ne '' || !$session->pumpable;
