@@ -442,8 +442,8 @@ publish_batch(void)
 	uint64		n;
 	long		delay;
 
-	(void) skip_gone();
 	skip_unheard(last_event);
+	(void) skip_gone();
 	if (worker.notified >= last_event)
 	{
 		status_set_problem(WORKER_NOTIFY, NULL);
