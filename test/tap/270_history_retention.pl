@@ -227,8 +227,15 @@ sql(q{SELECT store.delete(kind, name) FROM store.resources WHERE kind = 'Odd'});
 # Purge
 my $LEAKS = q{SELECT string_agg(relname, ' ' ORDER BY relname) FROM pg_class
 	WHERE (relnamespace = 'store'::regnamespace AND relkind = 'r' OR relname = 'pg_statistic')
-		AND CASE WHEN relkind = 'r' THEN query_to_xml(format('SELECT t::text FROM ONLY %s t',
-			oid::regclass), false, false, '')::text ~ 'canary|63616e617279' END};
+		AND CASE WHEN relkind = 'r' THEN has_canary(oid) END};
+
+$_->safe_psql('postgres', <<'SQL') for $cluster->nodes;
+CREATE FUNCTION has_canary(relation regclass, OUT has boolean) LANGUAGE plpgsql AS $$
+BEGIN
+	EXECUTE format('SELECT bool_or(t::text ~ $1) FROM ONLY %s t', relation)
+		INTO has USING 'can[a]ry|63616e6172[7]9';
+END $$
+SQL
 
 set_default_retention(3600);
 sql(q{SELECT store.put(object('Secret', 'shop', 's', '{"v": "canary"}')); ANALYZE store.resources;
