@@ -114,17 +114,22 @@ void
 etcd_append_header(StringInfo buf, int64 revision)
 {
 	static uint64 epoch = 0;
+	static uint64 known_term = 0;
 	static uint64 cluster_id = 0;
 	static uint64 member_id = 0;
 	uint64		now = pg_atomic_read_u64(&progress->epoch);
+	uint64		term = pg_atomic_read_u64(&progress->applied_term);
 	int			start;
 
-	if (member_id == 0 || epoch != now)
+	/* Early in an epoch, the status still has the identity of the previous one. */
+	if (member_id == 0 || epoch != now || known_term != term ||
+		cluster_id != pg_atomic_read_u64(&progress->cluster))
 	{
 		NodeStatus *node = palloc0(sizeof(NodeStatus));
 
 		status_read(node);
 		epoch = now;
+		known_term = term;
 		cluster_id = cluster_number(&node->cluster_id);
 		member_id = node->node_id;
 		pfree(node);
@@ -133,7 +138,7 @@ etcd_append_header(StringInfo buf, int64 revision)
 	response_number(buf, 1, (int64) cluster_id);
 	response_number(buf, 2, (int64) member_id);
 	response_number(buf, 3, Max(revision, 1));
-	response_number(buf, 4, (int64) pg_atomic_read_u64(&progress->applied_term));
+	response_number(buf, 4, (int64) term);
 	response_end(buf, start);
 }
 
