@@ -122,7 +122,7 @@ like(interleave(undelete(qw(oncall ns/shop --origin /r)),
 	'a rollout is reported, and a concurrent write does not stop the restore');
 is( sql(q{SELECT string_agg(name, ' ' ORDER BY name) FROM store.keys
 		GROUP BY mod_revision ORDER BY mod_revision}),
-	"c3\nc1 c2 default shop\nc4\nx x0 x3\ny y1 y3",
-	'objects that a controller would recreate share a transaction with their owner');
+	"c3\nc1 default shop\nc2\nc4 x x0 x3\ny y1 y3",
+	'of one kind, only a Deployment\'s ReplicaSets share a revision');
 
 done_testing();

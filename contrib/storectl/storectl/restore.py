@@ -83,9 +83,17 @@ def request_head(state: Row) -> bytes:
 
 
 def batches(states: list[Row], max_ops: int, max_bytes: int) -> Iterator[list[Row]]:
-    """Split a family only if it is too large: controllers replace dependents that they miss."""
+    """Keep a family together where possible: controllers replace dependents that they miss.
+
+    Objects of one kind get different revisions, because a Kubernetes watch that resumes skips
+    the rest of its last revision.  Only a Deployment's ReplicaSets share one, or its controller
+    would take their names first.
+    """
 
     def fits(part: list[Row]) -> bool:
+        units = {(s["kind"], s["family" if s["kind"] == "ReplicaSet" else "name"]) for s in part}
+        if len(units) > len({kind for kind, _ in units}):
+            return False
         return len(part) <= max_ops and sum(len(s["head"]) + s["size"] for s in part) <= max_bytes
 
     batch: list[Row] = []
