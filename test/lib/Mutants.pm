@@ -34,19 +34,26 @@ sub read_file
 	return scalar <$f>;
 }
 
-# All mutants of a file: { name, rule, ..., edits => [ [file, old, new] ] }
+# All mutants of some files: { name, source, rule, ..., edits => [ [file, old, new] ] }
 sub read_mutants
+{
+	my @mutants = map { read_mutants_of($_) } @_;
+	my %is_taken;
+
+	$is_taken{ $_->{name} }++ and die "two mutants are called $_->{name}\n" for @mutants;
+	return @mutants;
+}
+
+sub read_mutants_of
 {
 	my ($name) = @_;
 	my @mutants;
-	my %is_taken;
 	my ($file, $old, $new, $in);
 	for my $line (split /^/, read_file($name))
 	{
 		if (!$in && $line =~ /^mutant (\w+)/)
 		{
-			die "$name: two mutants are called $1\n" if $is_taken{$1}++;
-			push @mutants, { name => $1, edits => [] };
+			push @mutants, { name => "$1", source => $name =~ s{.*/}{}r, edits => [] };
 		}
 		elsif (!$in && $line =~ /^file (\S+)/) { $file = $1 }
 		elsif ($line =~ /^<<<$/) { $in = 'old'; $old = $new = '' }

@@ -1,8 +1,8 @@
 #!/usr/bin/perl
 #
 # mutate.pl list [NAME...]
-#	One line for each mutant of mutants.txt, or for those that are named or
-#	whose test is: name, test and rule, with tabs between them.
+#	One line for each mutant of the *.txt files here, or for those that are named or
+#	whose test or file is: name, test and rule, with tabs between them.
 # mutate.pl apply NAME SOURCE TARGET
 #	Write the files that it changes, taken from SOURCE, below TARGET; print
 #	their names.
@@ -19,18 +19,18 @@ use lib "$FindBin::Bin/../lib";
 use Mutants qw(read_file read_mutants edit);
 
 my ($command, @arguments) = @ARGV;
-my @mutants = read_mutants("$FindBin::Bin/mutants.txt");
+my @mutants = read_mutants(glob "$FindBin::Bin/*.txt");
 my %known = map { $_->{name} => $_ } @mutants;
 
 if (($command // '') eq 'list')
 {
 	for my $name (@arguments)
 	{
-		grep({ $_->{name} eq $name || $_->{test} eq $name } @mutants)
-		  or die "there is no mutant, nor a test with one, called \"$name\"\n";
+		grep({ $_ eq $name } map { @$_{qw(name test source)} } @mutants)
+		  or die "there is no mutant, nor a test or file with one, called \"$name\"\n";
 	}
 	my %wanted = map { $_ => 1 } @arguments;
-	@mutants = grep { $wanted{ $_->{name} } || $wanted{ $_->{test} } } @mutants if @arguments;
+	@mutants = grep { grep { $_ } @wanted{ @$_{qw(name test source)} } } @mutants if @arguments;
 	print join("\t", @$_{qw(name test rule)}), "\n" for @mutants;
 }
 elsif (($command // '') eq 'apply' && @arguments == 3)
