@@ -116,8 +116,12 @@ identify_release(void)
 
 		if (name == NULL)
 			return RELEASE_NONE;
+		if (strcmp(name, "0.3") == 0)
+			return RELEASE_0_3;
+		if (strcmp(name, "0.2") == 0)
+			return RELEASE_0_2;
 		if (strcmp(name, "0.1") != 0)
-			return strcmp(name, "0.2") == 0 ? RELEASE_0_2 : RELEASE_UNKNOWN;
+			return RELEASE_UNKNOWN;
 		if (counted != RELEASE_NONE)
 			return counted;
 

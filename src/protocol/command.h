@@ -22,7 +22,7 @@
  * a member that was not upgraded yet meets nothing that it cannot apply.  Bytes
  * of an older version are applied by its rules, so that a log replays to the
  * same state whatever the server that reads it; those of a newer one are not
- * decoded at all.  Version 1 is that of release 0.1, version 2 that of 0.2.
+ * decoded at all.  Version n is that of release 0.n.
  *
  * Pure: no I/O, no clock.
  *
@@ -50,7 +50,7 @@ typedef enum EntryKind
  * later release by giving a higher one to the compiler.
  */
 #ifndef COMMAND_VERSION
-#define COMMAND_VERSION 2
+#define COMMAND_VERSION 3
 #endif
 
 typedef enum CommandOp

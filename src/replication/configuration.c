@@ -38,7 +38,11 @@ learn_addresses(const Membership *membership)
 uint8
 configuration_supported_version(void)
 {
-	return release_installed() >= RELEASE_0_2 ? COMMAND_VERSION : 1;
+	Release		release = release_installed();
+
+	if (release >= RELEASE_0_3)
+		return COMMAND_VERSION;
+	return release == RELEASE_0_2 ? 2 : 1;
 }
 
 static void
