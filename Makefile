@@ -6,7 +6,10 @@
 
 EXTENSION = store
 MODULE_big = store
-DATA = $(sort $(wildcard sql/*.sql))
+
+# Released scripts are checked in.  Those of the next release are built from sql/schema/.
+DATA_built = $(basename $(wildcard sql/*.sql.in))
+DATA = $(filter-out $(DATA_built),$(sort $(wildcard sql/*.sql)))
 
 RAFT_OBJS = $(patsubst %.c,%.o,$(sort $(wildcard src/raft/*.c)))
 SERVER_OBJS = $(patsubst %.c,%.o,$(filter-out src/raft/% src/etcd/%,\
@@ -65,6 +68,9 @@ CONTRIB_TESTDB = postgres
 ISOLATION_TESTDB = postgres
 
 src/admin/status.o src/admin/status.bc src/common/release.o: store.control
+
+sql/%.sql: sql/%.sql.in $(wildcard sql/schema/*.sql) scripts/build-sql
+	scripts/build-sql $< >$@
 
 src/raft/%.o: src/raft/%.c
 	$(CC) $(RAFT_CFLAGS) -MMD -MP -c -o $@ $<
@@ -140,8 +146,8 @@ mutants:
 check-style:
 	scripts/check-style
 
-check-symbols: store$(DLSUFFIX)
-	scripts/check-symbols store$(DLSUFFIX) $(DATA)
+check-symbols: store$(DLSUFFIX) $(DATA_built)
+	scripts/check-symbols store$(DLSUFFIX) $(DATA) $(DATA_built)
 
 .PHONY: help
 help:

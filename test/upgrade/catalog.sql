@@ -18,16 +18,25 @@ SELECT line FROM (
 	FROM pg_proc p JOIN members ON classid = 'pg_proc'::regclass AND objid = p.oid
 	UNION ALL
 	SELECT format('relation %s: %s %s %s %s', r.oid::regclass, relkind, relpersistence,
-		reloptions, coalesce(
-			(SELECT string_agg(a::text, ' ' ORDER BY a::text) FROM unnest(relacl) a), 'owner'))
+		reloptions, (SELECT string_agg(a::text, ' ' ORDER BY a::text)
+			FROM unnest(coalesce(relacl, acldefault('r', relowner))) a))
 	FROM relations r
 	UNION ALL
-	SELECT format('column %s %s.%s: %s %s %s %s %s', attnum, r.oid::regclass, attname,
-		format_type(atttypid, atttypmod), attnotnull, attstorage, attacl,
+	SELECT format('column %s %s.%s: %s %s %s %s %s %s %s %s', attnum, r.oid::regclass, attname,
+		format_type(atttypid, atttypmod), attcollation::regcollation, attnotnull, attstorage,
+		attcompression, attstattarget, attacl,
 		pg_get_expr(adbin, adrelid))
 	FROM relations r JOIN pg_attribute a ON attrelid = r.oid
 	LEFT JOIN pg_attrdef ON adrelid = r.oid AND adnum = attnum
 	WHERE attnum > 0 AND NOT attisdropped
+	UNION ALL
+	SELECT format('TOAST table of %s: %s', r.oid::regclass, t.reloptions)
+	FROM relations r JOIN pg_class t ON t.oid = r.reltoastrelid
+	UNION ALL
+	SELECT format('type %s: %s %s %s', t.oid::regtype, typbasetype::regtype,
+		typcollation::regcollation, typacl)
+	FROM pg_type t JOIN members ON classid = 'pg_type'::regclass AND objid = t.oid
+	WHERE typelem = 0
 	UNION ALL
 	SELECT format('index %s, statistics %s', pg_get_indexdef(indexrelid),
 		(SELECT string_agg(attstattarget::text, ' ') FROM pg_attribute
@@ -52,9 +61,13 @@ SELECT line FROM (
 	UNION ALL
 	SELECT format('initial privileges %s %s', pg_describe_object(classid, objid, 0), initprivs)
 	FROM pg_init_privs JOIN members ON classid = classoid AND objid = objoid
+	-- The owner's privileges alone are the default for these.
+	WHERE classid NOT IN ('pg_class'::regclass, 'pg_namespace'::regclass)
+		OR cardinality(initprivs) > 1
 	UNION ALL
-	SELECT format('schema %s %s', nspname, nspacl) FROM pg_namespace WHERE nspname ~ '^store'
+	SELECT format('schema %s %s', nspname, coalesce(nspacl, acldefault('n', nspowner)))
+	FROM pg_namespace WHERE nspname ~ '^store'
 	UNION ALL
-	SELECT format('extension %s %s', extversion, cardinality(extconfig))
+	SELECT format('extension %s %s %s', extversion, extconfig::regclass[], extcondition)
 	FROM pg_extension WHERE extname = 'store'
 ) AS lines ORDER BY line COLLATE "C";

@@ -1,0 +1,59 @@
+-- pg_dump keeps the privileges on an extension's tables, but omits policies and users' indexes.
+-- These travel as rows of a table that is always empty: its dump condition adds them from the
+-- catalog, and triggers recreate them.
+
+CREATE TABLE store.dumped_policies (LIKE pg_catalog.pg_policies);
+COMMENT ON TABLE store.dumped_policies IS
+	'empty; carries policies and users'' indexes on the other tables through pg_dump';
+ALTER TABLE store.dumped_policies ENABLE ROW LEVEL SECURITY;
+
+SELECT pg_extension_config_dump('store.dumped_policies', $$WHERE false
+	UNION ALL SELECT * FROM pg_catalog.pg_policies WHERE schemaname = 'store'
+	UNION ALL SELECT 'store', t.relname, i.relname, NULL, NULL, 'INDEX',
+		pg_catalog.pg_get_indexdef(i.oid), NULL
+	FROM pg_catalog.pg_index, pg_catalog.pg_class t, pg_catalog.pg_class i, pg_catalog.pg_depend
+	WHERE t.oid = indrelid AND i.oid = indexrelid AND indisvalid
+		AND t.relnamespace = 'store'::pg_catalog.regnamespace
+		AND (classid, objid, deptype) = (t.tableoid, t.oid, 'e')
+		AND pg_catalog.regexp_replace(i.relname,
+			'_(pkey|key|labels|expiry|owners|lease|object|role|by_time)$', '') <> t.relname$$);
+
+CREATE OR REPLACE FUNCTION store_internal.restore_policy()
+RETURNS trigger
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	IF NOT EXISTS (SELECT FROM pg_policies
+		WHERE (schemaname, tablename, policyname) = ('store', NEW.tablename, NEW.policyname))
+	THEN
+		EXECUTE format('CREATE POLICY %I ON store.%I AS %s FOR %s TO %s', NEW.policyname,
+				NEW.tablename, NEW.permissive, NEW.cmd,
+				(SELECT string_agg(quote_ident(role), ', ') FROM unnest(NEW.roles) AS role))
+			|| coalesce(' USING (' || NEW.qual || ')', '')
+			|| coalesce(' WITH CHECK (' || NEW.with_check || ')', '');
+	END IF;
+	RETURN NULL;
+END
+$$;
+COMMENT ON FUNCTION store_internal.restore_policy IS
+	'makes a policy of a row of store.dumped_policies';
+
+CREATE OR REPLACE FUNCTION store_internal.restore_index()
+RETURNS trigger
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+BEGIN
+	EXECUTE regexp_replace(NEW.qual, ' INDEX ', ' INDEX IF NOT EXISTS ');
+	RETURN NULL;
+END
+$$;
+COMMENT ON FUNCTION store_internal.restore_index IS
+	'creates the index of a row of store.dumped_policies, with the privileges of the caller';
+
+CREATE TRIGGER restore BEFORE INSERT ON store.dumped_policies
+	FOR EACH ROW EXECUTE FUNCTION store_internal.restore_policy();
+-- Triggers fire by name, so this one takes its rows away before "restore" sees them.
+CREATE TRIGGER index_restore BEFORE INSERT ON store.dumped_policies
+	FOR EACH ROW WHEN (NEW.cmd = 'INDEX') EXECUTE FUNCTION store_internal.restore_index();

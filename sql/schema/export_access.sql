@@ -1,0 +1,122 @@
+-- Copying roles and grants, which PostgreSQL keeps per server, to another member.
+
+CREATE OR REPLACE VIEW store_internal.granted_privileges AS
+	SELECT grantee, privilege_type, is_grantable,
+		format('%s %s', class, (pg_identify_object(classid, objid, 0)).identity) AS object
+	FROM (SELECT 'SCHEMA', tableoid, oid, nspowner, nspacl FROM pg_namespace
+		UNION ALL SELECT 'TABLE', tableoid, oid, relowner, relacl FROM pg_class
+		UNION ALL SELECT 'ROUTINE', tableoid, oid, proowner, proacl FROM pg_proc
+		UNION ALL SELECT 'TYPE', tableoid, oid, typowner, typacl FROM pg_type
+		) AS object (class, classid, objid, owner, acl), aclexplode(acl), pg_extension AS e
+	WHERE e.extname = 'store' AND grantee <> owner
+		AND ((class, objid) = ('SCHEMA', e.extnamespace) OR (classid, objid, e.oid) IN
+			(SELECT classid, objid, refobjid FROM pg_depend WHERE deptype = 'e'));
+COMMENT ON VIEW store_internal.granted_privileges IS
+	'privileges that were granted on objects of the extension';
+
+-- An MD5 hash is enough to log in, unlike a SCRAM verifier, so only superusers see it.
+CREATE OR REPLACE VIEW store_internal.granted_roles WITH (security_barrier) AS
+	WITH RECURSIVE granted (oid) AS (
+		SELECT grantee FROM store_internal.granted_privileges
+		UNION SELECT unnest(polroles) FROM pg_policy JOIN pg_class AS c ON c.oid = polrelid
+			WHERE relnamespace = (SELECT oid FROM pg_namespace WHERE nspname = 'store')
+		UNION SELECT member FROM pg_auth_members JOIN granted ON roleid = granted.oid)
+	SELECT oid, rolname,
+		CASE WHEN starts_with(rolpassword, 'SCRAM-')
+			OR (SELECT rolsuper FROM pg_authid WHERE rolname = current_user)
+			THEN rolpassword END AS verifier
+	FROM pg_authid JOIN granted USING (oid)
+	WHERE NOT rolsuper AND EXISTS (SELECT FROM store.raft_peer);
+COMMENT ON VIEW store_internal.granted_roles IS
+	'roles with access to the store, except superusers, to be copied to another member';
+
+-- VOLATILE, because joining truncates store.raft_state, which an older snapshot then sees empty.
+CREATE OR REPLACE FUNCTION store.export_access
+(
+	OUT kind text,
+	OUT name text,
+	OUT statement text,
+	OUT undo text
+)
+RETURNS SETOF record
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+SET jit = off
+SET timezone = 'UTC'
+SET datestyle = 'ISO'
+SET bytea_output = 'hex'
+SET standard_conforming_strings = on
+AS $$
+DECLARE
+	roles oid[] := ARRAY(SELECT oid FROM store_internal.granted_roles);
+BEGIN
+	IF NOT EXISTS (SELECT FROM store.raft_state) THEN
+		RAISE 'permission denied to export roles and grants'
+			USING ERRCODE = 'insufficient_privilege',
+			DETAIL = 'Only superusers and roles given to store.grant_peer() may export them.';
+	END IF;
+
+	RETURN QUERY
+	SELECT 'role', r.rolname::text, format('DO %L', format(
+			'BEGIN IF to_regrole(%L) IS NULL THEN CREATE ROLE %2$I; END IF;'
+			' ALTER ROLE %2$I %3$sLOGIN %4$sINHERIT %5$sBYPASSRLS CONNECTION LIMIT %6$s'
+			' PASSWORD %7$L%8$s; END', quote_ident(r.rolname), r.rolname,
+			CASE WHEN NOT rolcanlogin THEN 'NO' END, CASE WHEN NOT rolinherit THEN 'NO' END,
+			CASE WHEN NOT rolbypassrls THEN 'NO' END, rolconnlimit, verifier,
+			' VALID UNTIL ' || quote_literal(rolvaliduntil))), NULL
+	FROM store_internal.granted_roles JOIN pg_roles AS r USING (oid)
+	WHERE r.rolname !~ '^pg_' ORDER BY 2;
+
+	-- Memberships have the options INHERIT and SET since PostgreSQL 16.
+	RETURN QUERY
+	SELECT DISTINCT 'membership', r.rolname::text,
+		format('GRANT %s TO %I', roleid::regrole, r.rolname) || coalesce(' WITH ' || nullif(
+			concat_ws(', ', CASE WHEN admin_option THEN 'ADMIN OPTION' END,
+				'INHERIT ' || nullif(to_jsonb(m) ->> 'inherit_option', rolinherit::text),
+				'SET ' || nullif(to_jsonb(m) ->> 'set_option', 'true')), ''), ''),
+		format('REVOKE %s FROM %I', roleid::regrole, r.rolname)
+	FROM pg_auth_members AS m JOIN pg_roles AS r ON r.oid = member
+	WHERE ARRAY[roleid, member] <@ roles ORDER BY 2, 3;
+
+	-- The database may have another name on the other member.
+	RETURN QUERY
+	SELECT 'setting', r.rolname::text,
+		format('DO %L', format(template, head, format(' SET %I = %s', setting,
+			CASE WHEN setting !~ '^(search_path|temp_tablespaces|\w+_preload_libraries)$'
+				THEN quote_literal(value) WHEN value IN ('', '""') THEN '''''' ELSE value END))),
+		format('DO %L', format(template, head, format(' RESET %I', setting)))
+	FROM pg_db_role_setting JOIN pg_roles AS r ON r.oid = setrole, unnest(setconfig) AS entry,
+		split_part(entry, '=', 1) AS setting, substr(entry, length(setting) + 2) AS value,
+		format('ALTER ROLE %I', r.rolname) AS head,
+		concat('BEGIN EXECUTE %L', CASE WHEN setdatabase <> 0 THEN
+			' || '' IN DATABASE '' || quote_ident(current_database())' END,
+			' || %L; END') AS template
+	WHERE setrole = ANY (roles)
+		AND setdatabase IN (0, (SELECT oid FROM pg_database WHERE datname = current_database()))
+	ORDER BY 2, 3;
+
+	RETURN QUERY
+	SELECT DISTINCT 'privilege', role,
+		format('GRANT %s ON %s TO %s%s', privilege_type, object, role,
+			CASE WHEN is_grantable THEN ' WITH GRANT OPTION' END),
+		format('REVOKE %s ON %s FROM %s', privilege_type, object, role)
+	FROM store_internal.granted_privileges,
+		coalesce(nullif(grantee, 0)::regrole::text, 'PUBLIC') AS role
+	WHERE grantee = 0 OR grantee = ANY (roles) ORDER BY 2, 3;
+
+	RETURN QUERY
+	SELECT 'policy', grantees,
+		format('%s; CREATE POLICY %I ON store.%I AS %s FOR %s TO %s%s%s', removal, policyname,
+			tablename, permissive, cmd, grantees, ' USING (' || qual || ')',
+			' WITH CHECK (' || with_check || ')'), removal
+	FROM pg_policies AS p,
+		format('DROP POLICY IF EXISTS %I ON store.%I', policyname, tablename) AS removal,
+		LATERAL (SELECT string_agg(quote_ident(role), ', ' ORDER BY role) AS grantees
+			FROM unnest(p.roles) AS role
+			WHERE role NOT IN (SELECT rolname FROM pg_roles WHERE rolsuper)) AS list
+	WHERE schemaname = 'store' AND grantees IS NOT NULL ORDER BY tablename DESC, policyname;
+END
+$$;
+COMMENT ON FUNCTION store.export_access IS
+	'SQL statements, in order, that give another member the roles and store grants of this one,'
+	' with password verifiers and without superusers; undo reverses a statement';

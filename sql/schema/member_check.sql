@@ -1,0 +1,146 @@
+-- Differences between members, and expiring certificates; see src/admin/member_check.c.
+
+CREATE OR REPLACE FUNCTION store_internal.certificates()
+RETURNS TABLE (setting text, file text, subject text, not_after timestamptz)
+LANGUAGE C VOLATILE PARALLEL SAFE
+AS 'MODULE_PATHNAME', 'store_certificates';
+COMMENT ON FUNCTION store_internal.certificates IS 'the rows of store.certificates';
+
+CREATE OR REPLACE VIEW store.certificates AS SELECT * FROM store_internal.certificates();
+COMMENT ON VIEW store.certificates IS
+	'the certificates in the files that this server uses; not_after is null for an unreadable file';
+COMMENT ON COLUMN store.certificates.setting IS 'setting that names the file';
+COMMENT ON COLUMN store.certificates.file IS 'path of the file';
+COMMENT ON COLUMN store.certificates.subject IS 'subject of the certificate';
+COMMENT ON COLUMN store.certificates.not_after IS 'expiry time of the certificate';
+
+-- Grants are derived from the policies, because store.revoke_*() leaves privileges behind.
+-- The name of a policy made by store.grant_*() is a hash of its condition.  Roles that are
+-- bound to one member differ by design, and superusers need no grants.
+CREATE OR REPLACE VIEW store.member_config (kind, name, value) AS
+	WITH RECURSIVE policy AS (
+		SELECT polname, polrelid, polroles, polqual, relname, relnamespace
+		FROM pg_policy JOIN pg_class AS c ON c.oid = polrelid
+			JOIN pg_namespace AS n ON n.oid = relnamespace
+		WHERE nspname = 'store' AND relname IN ('resources', 'keys', 'raft_state')
+	), granted (role, relation, policy) AS (
+		SELECT unnest(polroles), polrelid, polname FROM policy
+		WHERE NOT (relname = 'raft_state' AND polname ^@ 'member_')
+		UNION
+		SELECT member, relation, policy FROM granted JOIN pg_auth_members ON roleid = role
+	), access (kind, role, value) AS (
+		SELECT CASE WHEN relname = 'raft_state' THEN 'role'
+				WHEN relname = 'keys' AND has_function_privilege(role, (SELECT min(p.oid)
+					FROM pg_proc AS p JOIN pg_namespace AS n ON n.oid = pronamespace
+					WHERE (nspname, proname) = ('store_internal', 'etcd_calls')), 'EXECUTE')
+					THEN 'key grant'
+				ELSE 'grant' END,
+			role, format('policy %s on store.%s', polname, relname)
+		FROM granted JOIN policy ON (polrelid, polname) = (relation, granted.policy)
+		WHERE has_schema_privilege(role, relnamespace, 'USAGE')
+			AND has_any_column_privilege(role, relation, 'SELECT')
+		UNION ALL
+		SELECT 'role', grantee, 'store.grant_monitor()'
+		FROM pg_class, aclexplode(relacl) WHERE oid = 'store.status'::regclass
+	)
+	SELECT item.kind, rolname::text COLLATE "default", item.value COLLATE "default"
+	FROM access JOIN pg_authid ON oid = role,
+		LATERAL (VALUES (access.kind, access.value, true), (access.kind, 'LOGIN', rolcanlogin),
+			('role', 'a password', rolpassword IS NOT NULL), ('role', 'BYPASSRLS', rolbypassrls),
+			('role', 'NOINHERIT', NOT rolinherit),
+			('role', 'CONNECTION LIMIT ' || rolconnlimit, rolconnlimit >= 0),
+			('role', to_char(rolvaliduntil AT TIME ZONE 'UTC', '"VALID UNTIL" YYYY-MM-DD'),
+				isfinite(rolvaliduntil))) AS item (kind, value, applies)
+	WHERE applies AND NOT rolsuper
+	UNION
+	SELECT 'policy', format('%s on store.%s', polname, relname) COLLATE "default",
+		coalesce(pg_get_expr(polqual, polrelid), '') COLLATE "default"
+	FROM policy WHERE polname !~ '^[a-z]+_[0-9a-f]{16}$'
+	UNION
+	SELECT 'setting', name, translate(reset_val, ' ', '') || coalesce(unit, '') FROM pg_settings
+	WHERE name IN ('store.election_timeout', 'store.etcd_anonymous_role',
+		'store.etcd_client_cert_auth',
+		'store.etcd_max_request_bytes', 'store.etcd_max_txn_ops', 'store.etcd_token_ttl',
+		'store.heartbeat_interval', 'store.history_retention', 'store.history_size',
+		'store.initial_cluster', 'store.leader_lease', 'store.max_object_size');
+COMMENT ON VIEW store.member_config IS
+	'the roles, grants, policies and settings of this server that should be equal on all members';
+COMMENT ON COLUMN store.member_config.kind IS 'role, grant or setting';
+COMMENT ON COLUMN store.member_config.name IS 'name of the role or setting';
+COMMENT ON COLUMN store.member_config.value IS 'attribute, membership, privilege or value';
+
+CREATE OR REPLACE FUNCTION store_internal.ask_members()
+RETURNS jsonb
+LANGUAGE C VOLATILE PARALLEL UNSAFE
+AS 'MODULE_PATHNAME', 'store_ask_members';
+COMMENT ON FUNCTION store_internal.ask_members IS
+	'store.member_config of every other member, or why it could not be fetched';
+
+-- A client grant is required if a majority has it, and on a new member also if an older
+-- member has it.  Lacking one is CRITICAL only if a ready member has all that are required:
+-- clients must have somewhere better to go.
+CREATE OR REPLACE FUNCTION store_internal.compare_members(members jsonb)
+RETURNS TABLE (status text, member text, kind text, message text)
+LANGUAGE sql VOLATILE
+SET search_path = pg_catalog, pg_temp
+SET jit = off
+BEGIN ATOMIC
+	WITH node AS (
+		SELECT * FROM jsonb_to_recordset(members) AS (id bigint, member text, self boolean,
+			new boolean, ready boolean, config jsonb, error text)
+	), item AS (
+		SELECT id, member, c.* FROM node, store.member_config AS c WHERE self
+		UNION ALL
+		SELECT id, member, c.*
+		FROM node, jsonb_to_recordset(config) AS c (kind text, name text, value text)
+	), held AS (
+		SELECT kind, name, value, array_agg(id) AS holders, min(member) AS holder,
+			kind IN ('grant', 'key grant') AND (2 * count(*) > jsonb_array_length(members)
+				OR min(id) < (SELECT max(id) FROM node WHERE new)) AS required
+		FROM item GROUP BY kind, name, value
+	), lack AS (
+		SELECT id, member, self, held.* FROM node JOIN held ON id <> ALL (holders)
+		WHERE self OR config IS NOT NULL
+	)
+	SELECT CASE WHEN self AND bool_or(required) AND EXISTS (SELECT FROM node
+				WHERE ready AND id NOT IN (SELECT id FROM lack WHERE required))
+			THEN 'CRITICAL' ELSE 'WARNING' END,
+		member, kind,
+		format('role "%s" lacks %s on member "%s", unlike on member "%s"', name,
+			string_agg(value, ', ' ORDER BY value COLLATE "C"), member, holder)
+	FROM lack WHERE kind IN ('role', 'grant', 'key grant')
+	GROUP BY member, self, kind, name, holder
+	UNION ALL
+	SELECT 'WARNING', NULL, kind, format('%s %s differs between members: %s', kind, name,
+		string_agg(format('"%s" on "%s"', value, member), ', ' ORDER BY member))
+	FROM item WHERE kind IN ('setting', 'policy') AND (kind, name) IN (SELECT kind, name FROM lack)
+	GROUP BY kind, name
+	UNION ALL
+	SELECT 'WARNING', member, 'connection',
+		format('a new connection to member "%s" failed: %s', member, error)
+	FROM node WHERE error IS NOT NULL
+	UNION ALL
+	-- While a CA is being renewed, a file can have an old and a new certificate for it.
+	SELECT 'WARNING', member, 'certificate',
+		CASE WHEN max(not_after) IS NULL THEN format('could not read a certificate from "%s"', file)
+		ELSE format('certificate "%s" in "%s" %s on %s', subject, file,
+			CASE WHEN max(not_after) < now() THEN 'expired' ELSE 'expires' END,
+			to_char(max(not_after) AT TIME ZONE 'UTC', 'YYYY-MM-DD')) END
+	FROM node, store.certificates WHERE self
+	GROUP BY member, file, subject
+	HAVING coalesce(max(not_after) < now() + interval '30 days', true)
+	ORDER BY 1, 3, 2, 4;
+END;
+COMMENT ON FUNCTION store_internal.compare_members IS
+	'the rows of store.check_members(), given the result of store_internal.ask_members()';
+
+CREATE OR REPLACE FUNCTION store.check_members()
+RETURNS TABLE (status text, member text, kind text, message text)
+LANGUAGE sql VOLATILE
+SET search_path = pg_catalog, pg_temp
+BEGIN ATOMIC
+	SELECT * FROM store_internal.compare_members(store_internal.ask_members());
+END;
+COMMENT ON FUNCTION store.check_members IS
+	'connect to every member and list differing roles, grants and settings, failing peer'
+	' credentials, and certificates of this node that expire within 30 days';
