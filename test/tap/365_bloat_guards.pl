@@ -1,0 +1,95 @@
+# store.max_bloat stops the session that retains too much, and no other.
+
+use strict;
+use warnings;
+
+use EtcdSql;
+use Guards qw(server sql await disconnect configure);
+use PostgreSQL::Test::Utils;
+use StoreCluster;
+use Test::More;
+
+my $HEALTH = 'SELECT message FROM store.health()';
+my $REPORT = 'BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1';
+
+my $node = server('node', "store.max_bloat = 1MB\nstore.max_apply_delay = 1h");
+
+# Replace a key, which leaves a dead row of the previous size.
+sub write_key
+{
+	my ($kilobytes) = @_;
+
+	return sql($node, qq{SELECT etcd('KV/Put', ARRAY[pb(1, 'k') || pb(2, (SELECT
+		string_agg(md5(random()::text), '') FROM generate_series(0, $kilobytes * 32)))])});
+}
+
+# The apply worker checks the sessions while there are writes.
+sub write_until
+{
+	my ($what, $condition) = @_;
+
+	return StoreCluster::poll($what, sub { write_key(0); $condition->() });
+}
+
+# Start a statement, and return its session and process ID once it waits for the event.
+sub start
+{
+	my ($database, $sql, $event) = @_;
+	my $session = $node->background_psql($database, on_error_stop => 0);
+	my $pid = $session->query_safe('SELECT pg_backend_pid()');
+
+	$session->set_query_timer_restart;
+	$session->query_until(qr/started/x, "\\echo started\n$sql;\n");
+	await($node, $sql, qq{SELECT wait_event = '$event' AND backend_xmin IS NOT NULL
+		FROM pg_stat_activity WHERE pid = $pid});
+	return { session => $session, pid => $pid };
+}
+
+sub was_stopped
+{
+	my ($holder) = @_;
+
+	return scalar slurp_file($node->logfile) =~ /of\ process\ $holder->{pid}\n/x;
+}
+
+sql($node, q{CREATE EXTENSION store;
+	CREATE TABLE slow AS SELECT generate_series(1, 100) AS i, repeat('x', 1000) AS filler;
+	INSERT INTO slow SELECT slow.* FROM slow, generate_series(1, 100)});
+EtcdSql::install($node);
+
+my $elsewhere = start('template1', $REPORT, 'ClientRead');
+my $vacuum = start('postgres',
+	'SET vacuum_cost_delay = 100; SET vacuum_cost_limit = 1; VACUUM slow', 'VacuumDelay');
+my $old = start('postgres', $REPORT, 'ClientRead');
+
+write_until('a warning', sub { write_key(50); sql($node, $HEALTH) =~ /held\ back/x });
+write_key(100) for 1 .. 12;
+write_key(0);
+
+# This query is charged only with the small writes that follow.
+sql($node, 'SELECT pg_advisory_lock(1)');
+my $recent = start('postgres', 'SELECT pg_advisory_lock(1)', 'advisory');
+
+# Each check changes the age in the message.
+for (1 .. 3)
+{
+	my $message = sql($node, $HEALTH);
+
+	write_until('the next check', sub { was_stopped($old) || sql($node, $HEALTH) ne $message });
+}
+ok(!was_stopped($old), 'a transaction over the limit continues for store.max_apply_delay');
+
+configure($node, 'store.max_apply_delay', '10ms');
+write_until('the cancellation', sub { was_stopped($old) });
+write_until('the end of that check', sub { sql($node, $HEALTH) !~ /process\ $old->{pid}\ /x });
+ok(!was_stopped($recent), 'a query under the limit is not canceled');
+ok(!was_stopped($elsewhere), 'a transaction in another database is not stopped');
+ok(!was_stopped($vacuum), 'VACUUM is not canceled');
+
+sql($node, "SELECT pg_advisory_unlock(1), pg_cancel_backend($vacuum->{pid})");
+like($recent->{session}->query_safe('SELECT 1'), qr/1/x, 'the query under the limit finishes');
+
+$old->{session}{run}->kill_kill;
+$_->{session}->quit for $recent, $elsewhere, $vacuum;
+disconnect($node);
+done_testing();

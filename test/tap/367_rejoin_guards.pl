@@ -1,0 +1,86 @@
+# An eviction removes only the member that asks for it, and store.rejoin() discards data only
+# after its own cluster, or one that the operator names, has agreed.
+
+use strict;
+use warnings;
+
+use Guards qw(server outcome sql await disconnect);
+use PostgreSQL::Test::Utils;
+use StoreCluster;
+use Test::More;
+
+my @nodes = map { server($_, "store.node_name = $_", steady => 1) } qw(one two other);
+my ($one, $two, $other) = @nodes;
+my %address = map { $_->name => StoreCluster->address($_) } @nodes;
+
+sub contents
+{
+	return join "\n", map {
+		sql($_, q{SELECT cluster_id, node_id FROM store.raft_state;
+			SELECT name FROM store.resources; SELECT name FROM store.members ORDER BY 1})
+	} @nodes;
+}
+
+# Check that a statement is refused, and that no identity, data or membership has changed.
+sub refused
+{
+	my ($name, $error, @statement) = @_;
+	my $before = contents();
+
+	like(outcome(@statement), $error, $name);
+	return is(contents(), $before, "$name: nothing has changed");
+}
+
+sql($_, q{CREATE EXTENSION store; ALTER ROLE peer NOSUPERUSER; SELECT store.grant_peer('peer');
+	CREATE ROLE stranger; GRANT USAGE ON SCHEMA store, store_internal TO stranger;
+	GRANT EXECUTE ON FUNCTION store.rejoin, store_internal.raft_evict TO stranger})
+  for @nodes;
+sql($two, "SELECT store.join('$address{one}')");
+
+my $file = $one->basedir . '/snapshot';
+append_to_file($file, pack 'H*',
+	sql($one, q{SELECT encode(string_agg(part, ''), 'hex') FROM store.snapshot() AS part}));
+refused('a cluster with other members restores no snapshot',
+	qr/\A55000:.*other\ members/x, $one, "SELECT store.restore_snapshot('$file')");
+
+sql($_, 'SELECT store.put(' . StoreCluster::configmap($_->name, 1) . ')') for $one, $other;
+sql($two, 'SELECT store.barrier()');
+
+# Return a request to evict member "two" that is correct except for the given arguments.
+sub evict
+{
+	my (%wrong) = @_;
+	my $cluster = sql($wrong{cluster} // $one, 'SELECT cluster_id FROM store.status');
+	my $instance = sql($wrong{caller} // $two, 'SELECT instance FROM store_internal.raft_probe()');
+	my $conninfo = $wrong{conninfo}
+	  // sql($one, q{SELECT conninfo FROM store.members WHERE name = 'two'});
+
+	return "SELECT store_internal.raft_evict('$cluster', 'two', '$conninfo', '$instance')";
+}
+
+refused('only a peer evicts', qr/\A42501/x, $one, evict(), 'stranger');
+refused('an eviction names its cluster', qr/\ARS503/x, $one, evict(cluster => $other));
+refused('an eviction comes from the node at its address',
+	qr/another\ node\ responds/x, $one, evict(caller => $other));
+refused('a duplicate name evicts no working member',
+	qr/\A42710/x, $one, evict(caller => $other, conninfo => $address{other}));
+
+refused('only a superuser rejoins', qr/\A42501/x, $two, 'SELECT store.rejoin()', 'stranger');
+refused('the only member keeps its data',
+	qr/only\ member/x, $other, "SELECT store.rejoin('$address{one}')");
+refused('an active member does not move to another cluster',
+	qr/active\ member/x, $two, "SELECT store.rejoin('$address{other}')");
+
+sql($one, 'REVOKE EXECUTE ON FUNCTION store_internal.raft_evict FROM peer');
+refused('a member keeps its data until the leader has removed it',
+	qr/\A42501/x, $two, 'SELECT store.rejoin()');
+sql($one, q{SELECT store.grant_peer('peer')});
+
+sql($two, 'SELECT store.leave()');
+sql($one, 'SELECT store.restore_as_new_cluster()');
+await($one, 'the new cluster', 'SELECT store.barrier() > 0');
+refused('a node joins another cluster only if that is named',
+	qr/different\ cluster/x, $two, 'SELECT store.rejoin()');
+
+disconnect(@nodes);
+done_testing();
