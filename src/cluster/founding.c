@@ -85,10 +85,10 @@ uint64
 founding_find_last_entry(void)
 {
 	static const char *const queries[] = {
-		"SELECT max(index) FROM store.raft_log_0",
-		"SELECT max(index) FROM store.raft_log_1",
-		"SELECT max(index) FROM store.raft_log_2",
-		"SELECT max(index) FROM store.raft_log_3"
+		"SELECT pg_catalog.max(index) FROM store.raft_log_0",
+		"SELECT pg_catalog.max(index) FROM store.raft_log_1",
+		"SELECT pg_catalog.max(index) FROM store.raft_log_2",
+		"SELECT pg_catalog.max(index) FROM store.raft_log_3"
 	};
 
 	return find_highest(queries, lengthof(queries));
@@ -99,11 +99,11 @@ static uint64
 find_last_revision(const FormerMember *former)
 {
 	static const char *const queries[] = {
-		"SELECT max(index) FROM store.raft_applied_0",
-		"SELECT max(index) FROM store.raft_applied_1",
-		"SELECT max(applied) FROM store.raft_starts",
-		"SELECT max(resource_version) FROM store.resources",
-		"SELECT max(resource_version) FROM store.events"
+		"SELECT pg_catalog.max(index) FROM store.raft_applied_0",
+		"SELECT pg_catalog.max(index) FROM store.raft_applied_1",
+		"SELECT pg_catalog.max(applied) FROM store.raft_starts",
+		"SELECT pg_catalog.max(resource_version) FROM store.resources",
+		"SELECT pg_catalog.max(resource_version) FROM store.events"
 	};
 	uint64		known = Max(former->last_index, former->state.base_index);
 

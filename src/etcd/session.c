@@ -429,8 +429,8 @@ PGconn *
 session_connect_start(const char *conninfo)
 {
 	/* The server recognizes these sessions by name; see ipc/member_sessions.c. */
-	const char *keywords[] = {"dbname", "application_name", NULL};
-	const char *values[] = {conninfo, ETCD_PROGRAM, NULL};
+	const char *keywords[] = {"dbname", "application_name", "client_encoding", NULL};
+	const char *values[] = {conninfo, ETCD_PROGRAM, "UTF8", NULL};
 
 	return PQconnectStartParams(keywords, values, 1);
 }

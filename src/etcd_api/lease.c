@@ -318,7 +318,8 @@ etcd_lease_list(EtcdCall *call, StringInfo buf)
 
 	(void) api_barrier();
 	level = api_open_queries();
-	if (SPI_execute("SELECT id FROM store.leases WHERE ttl > 0 ORDER BY id", true, 0) != SPI_OK_SELECT)
+	if (SPI_execute("SELECT id FROM store.leases WHERE ttl OPERATOR(pg_catalog.>) 0 ORDER BY id",
+					true, 0) != SPI_OK_SELECT)
 		elog(ERROR, "could not read the leases");
 	for (uint64 i = 0; i < SPI_processed; i++)
 	{
