@@ -46,6 +46,7 @@ SET timezone = 'UTC'
 SET datestyle = 'ISO'
 SET bytea_output = 'hex'
 SET standard_conforming_strings = on
+SET quote_all_identifiers = off
 AS $$
 DECLARE
 	roles oid[] := ARRAY(SELECT oid FROM store_internal.granted_roles);
@@ -78,22 +79,43 @@ BEGIN
 	FROM pg_auth_members AS m JOIN pg_roles AS r ON r.oid = member
 	WHERE ARRAY[roleid, member] <@ roles ORDER BY 2, 3;
 
-	-- The database may have another name on the other member.
+	-- A role chooses its own settings, so their text appears only in literals, and a value that
+	-- the other member refuses causes only a warning.  ALTER ROLE would quote a list as one item.
+	-- FROM CURRENT stores it unchanged, but puts the role's search_path into effect meanwhile,
+	-- so all names are qualified.  It would also require tablespaces to exist, so their list is
+	-- split as pg_dumpall does.  The database may have another name on the other member.
+	--
+	-- contrib/storectl/storectl/access.py has a copy of this query for members at version 0.2.
 	RETURN QUERY
 	SELECT 'setting', r.rolname::text,
-		format('DO %L', format(template, head, format(' SET %I = %s', setting,
-			CASE WHEN setting !~ '^(search_path|temp_tablespaces|\w+_preload_libraries)$'
-				THEN quote_literal(value) WHEN value IN ('', '""') THEN '''''' ELSE value END))),
-		format('DO %L', format(template, head, format(' RESET %I', setting)))
-	FROM pg_db_role_setting JOIN pg_roles AS r ON r.oid = setrole, unnest(setconfig) AS entry,
-		split_part(entry, '=', 1) AS setting, substr(entry, length(setting) + 2) AS value,
-		format('ALTER ROLE %I', r.rolname) AS head,
-		concat('BEGIN EXECUTE %L', CASE WHEN setdatabase <> 0 THEN
-			' || '' IN DATABASE '' || quote_ident(current_database())' END,
-			' || %L; END') AS template
+		format('DO %L', format('DECLARE saved pg_catalog.text; BEGIN %s;'
+			' EXCEPTION WHEN invalid_parameter_value OR active_sql_transaction THEN'
+			' RAISE WARNING ''could not copy setting "%%" of role "%%": %%'', %L, %L, SQLERRM; END',
+			CASE WHEN setting IN ('search_path', 'local_preload_libraries',
+					'session_preload_libraries')
+				THEN format('saved := pg_catalog.current_setting(%1$L);'
+					' PERFORM pg_catalog.set_config(%1$L, %2$L, true); %3$s%4$L);'
+					' PERFORM pg_catalog.set_config(%1$L, saved, true)',
+					setting, value, head, format(' SET %s FROM CURRENT', parameter))
+				ELSE format('%s%L)', head, format(' SET %s = %s', parameter, literals)) END,
+			setting, r.rolname)),
+		format('DO %L', format('BEGIN %s%L); END', head, ' RESET ' || parameter))
+	FROM pg_db_role_setting JOIN pg_roles AS r ON r.oid = setrole,
+		unnest(setconfig) WITH ORDINALITY AS entry,
+		split_part(entry.entry, '=', 1) AS setting,
+		substr(entry.entry, length(setting) + 2) AS value,
+		array_to_string(ARRAY(SELECT quote_ident(string_to_table(setting, '.'))), '.') AS parameter,
+		format('EXECUTE pg_catalog.concat(%L, %s', format('ALTER ROLE %I', r.rolname),
+			CASE WHEN setdatabase <> 0 THEN
+				''' IN DATABASE '', pg_catalog.quote_ident(pg_catalog.current_database()), '
+			END) AS head,
+		coalesce((SELECT string_agg(quote_literal(
+					coalesce(replace(item[1], '""', '"'), lower(item[2] COLLATE "C"))), ', ')
+				FROM regexp_matches(value, '"((?:[^"]|"")*)"|([^\s,"][^\s,]*)', 'g') AS item
+				WHERE setting = 'temp_tablespaces'), quote_literal(value)) AS literals
 	WHERE setrole = ANY (roles)
 		AND setdatabase IN (0, (SELECT oid FROM pg_database WHERE datname = current_database()))
-	ORDER BY 2, 3;
+	ORDER BY 2, setdatabase, ordinality;
 
 	RETURN QUERY
 	SELECT DISTINCT 'privilege', role,

@@ -1,13 +1,77 @@
 """Copies PostgreSQL roles and store grants between members; see store.export_access()."""
 
+import re
 from argparse import Namespace
+from dataclasses import dataclass
+
+from psycopg2.sql import SQL, Literal
 
 from storectl.database import Row, Session
-from storectl.output import confirm
+from storectl.errors import CommandError
+from storectl.output import confirm, warn
+
+# In version 0.2, store.export_access() pastes a role's own search_path into its statement.
+# Statements for settings are therefore never taken from a member.  This query yields those of
+# the current version; sql/schema/export_access.sql explains it.
+SETTINGS = r"""
+    SELECT 'setting' AS kind, r.rolname::text AS name,
+        format('DO %L', format('DECLARE saved pg_catalog.text; BEGIN %s;'
+            ' EXCEPTION WHEN invalid_parameter_value OR active_sql_transaction THEN'
+            ' RAISE WARNING ''could not copy setting "%%" of role "%%": %%'', %L, %L, SQLERRM; END',
+            CASE WHEN setting IN ('search_path', 'local_preload_libraries',
+                    'session_preload_libraries')
+                THEN format('saved := pg_catalog.current_setting(%1$L);'
+                    ' PERFORM pg_catalog.set_config(%1$L, %2$L, true); %3$s%4$L);'
+                    ' PERFORM pg_catalog.set_config(%1$L, saved, true)',
+                    setting, value, head, format(' SET %s FROM CURRENT', parameter))
+                ELSE format('%s%L)', head, format(' SET %s = %s', parameter, literals)) END,
+            setting, r.rolname)) AS statement,
+        format('DO %L', format('BEGIN %s%L); END', head, ' RESET ' || parameter)) AS undo
+    FROM pg_db_role_setting JOIN pg_roles AS r ON r.oid = setrole,
+        unnest(setconfig) WITH ORDINALITY AS entry,
+        split_part(entry.entry, '=', 1) AS setting,
+        substr(entry.entry, length(setting) + 2) AS value,
+        array_to_string(ARRAY(SELECT quote_ident(string_to_table(setting, '.'))), '.') AS parameter,
+        format('EXECUTE pg_catalog.concat(%L, %s', format('ALTER ROLE %I', r.rolname),
+            CASE WHEN setdatabase <> 0 THEN
+                ''' IN DATABASE '', pg_catalog.quote_ident(pg_catalog.current_database()), '
+            END) AS head,
+        coalesce((SELECT string_agg(quote_literal(
+                    coalesce(replace(item[1], '""', '"'), lower(item[2] COLLATE "C"))), ', ')
+                FROM regexp_matches(value, '"((?:[^"]|"")*)"|([^\s,"][^\s,]*)', 'g') AS item
+                WHERE setting = 'temp_tablespaces'), quote_literal(value)) AS literals
+    WHERE r.rolname IN (SELECT name FROM store.export_access() WHERE kind = 'setting')
+        AND setdatabase IN (0, (SELECT oid FROM pg_database WHERE datname = current_database()))
+    ORDER BY 2, setdatabase, ordinality
+"""
+
+EXTENSION_OBJECTS = """
+    SELECT (pg_identify_object(classid, objid, 0)).identity FROM pg_depend, pg_extension AS e
+    WHERE (refclassid, refobjid, deptype, extname) = (e.tableoid, e.oid, 'e', 'store')
+    UNION SELECT 'store'
+"""
+GRANTED_OBJECT = re.compile(r"^GRANT \w+ ON \w+ (.*?) TO .*", re.S)
 
 
-def export(session: Session) -> list[Row]:
-    return session.rows("SELECT * FROM store.export_access()")
+@dataclass
+class Export:
+    version: str  # of the extension's SQL objects
+    rows: list[Row]
+
+
+def export(session: Session) -> Export:
+    version = str(session.version())
+    if version == "0.1":
+        hint = "Run ALTER EXTENSION store UPDATE on all members."
+        raise CommandError("copying roles and grants requires version 0.2 of the extension", hint)
+    rows = session.rows("SELECT * FROM store.export_access() WHERE kind <> 'setting'")
+    return Export(version, rows + session.rows(SETTINGS))
+
+
+def create_extension(target: Session, wanted: Export | None) -> None:
+    """Install the source's version, whose update extends the copied grants to new objects."""
+    version = SQL(" VERSION {}").format(Literal(wanted.version)) if wanted else SQL("")
+    target.rows(SQL("CREATE EXTENSION IF NOT EXISTS store") + version)
 
 
 def missing(wanted: list[Row], present: list[Row]) -> list[Row]:
@@ -19,18 +83,45 @@ def check_role_clashes(target: Session, wanted: list[Row], options: Namespace) -
     """Ask before taking over roles that an existing server has for other purposes."""
     names = {row["name"] for row in wanted if row["kind"] == "role"}
     if target.has_extension():
-        names -= {row["name"] for row in export(target)}
+        names -= {row["name"] for row in export(target).rows}
     query = "SELECT string_agg(rolname, ', ') FROM pg_roles WHERE rolname = ANY (%s)"
     if clashes := target.value(query, list(names)):
         confirm(options, f"These existing roles get the cluster's passwords and grants: {clashes}.")
 
 
-def copy(target: Session, wanted: list[Row], *, revoke: bool) -> None:
-    """Within a transaction, add what the target lacks and optionally revoke the rest."""
+def differences(target: Session, wanted: Export) -> tuple[list[Row], list[Row]]:
+    """Return the rows that the target lacks, and those to undo there.
+
+    During an upgrade, a grant consists of more privileges on the newer member.  That is no
+    difference, so only roles without any privilege on an older source lose theirs.
+    """
     present = export(target)
-    surplus = missing(present, wanted) if revoke else []
-    statements = [row["undo"] for row in surplus if row["undo"]]
-    statements += [row["statement"] for row in missing(wanted, present)]
+    lacking = missing(wanted.rows, present.rows)
+    surplus = [row for row in missing(present.rows, wanted.rows) if row["undo"]]
+    source, own = ([*map(int, each.version.split("."))] for each in (wanted, present))
+    if source > own:
+        objects = {row["identity"] for row in target.rows(EXTENSION_OBJECTS)}
+        lacking = [
+            row
+            for row in lacking
+            if row["kind"] != "privilege" or GRANTED_OBJECT.sub(r"\1", row["statement"]) in objects
+        ]
+    elif source < own:
+        holders = {row["name"] for row in wanted.rows if row["kind"] == "privilege"}
+        surplus = [r for r in surplus if r["kind"] != "privilege" or r["name"] not in holders]
+    return lacking, surplus
+
+
+def copy(target: Session, wanted: Export, *, revoke: bool) -> None:
+    """Within a transaction, add what the target lacks and optionally revoke the rest."""
+    lacking, surplus = differences(target, wanted)
+    statements = [row["undo"] for row in surplus] if revoke else []
+    statements += [row["statement"] for row in lacking]
     # One round trip, because changing a policy locks its table until the commit.
     if statements:
         target.rows(";\n".join(statements))
+    if (version := target.version()) != wanted.version:
+        warn(
+            f"copied grants from version {wanted.version} of the extension to version {version};"
+            ' run "storectl member sync" when all members are updated'
+        )

@@ -93,6 +93,11 @@ class Bundle:
     database: str
     members: list[Member]
 
+    def __post_init__(self) -> None:
+        # These become parts of paths and of pg_hba.conf.
+        for name in (self.name, self.role, self.database):
+            check_name(name)
+
     @classmethod
     def load(cls, directory: Path) -> "Bundle":
         path = directory / DESCRIPTION

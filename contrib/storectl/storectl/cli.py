@@ -14,7 +14,7 @@ import psycopg2
 from storectl import VERSION, arguments, commands
 from storectl.database import describe, is_unavailable
 from storectl.errors import CommandError, Exit
-from storectl.output import progress
+from storectl.output import printable, progress
 
 EPILOG = """exit status:
   0  success
@@ -52,7 +52,9 @@ def fail(options: Namespace, message: str, hint: str | None, code: Exit) -> Exit
     if options.json:
         progress(json.dumps({"error": message, "hint": hint}))
     else:
-        progress(f"storectl: error: {message}" + (f"\nstorectl: hint: {hint}" if hint else ""))
+        progress(f"storectl: error: {message}")
+        if hint:
+            progress(f"storectl: hint: {hint}")
     return code
 
 
@@ -67,7 +69,7 @@ def main() -> int:
     if hasattr(options, "words") and not any(word.startswith("-") for word in rest):
         options.words += rest
     elif rest:
-        parser.error(f"unrecognized arguments: {' '.join(rest)}")
+        parser.error(printable(f"unrecognized arguments: {' '.join(rest)}"))
     try:
         return int(options.run(options))
     except CommandError as error:

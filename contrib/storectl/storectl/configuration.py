@@ -25,24 +25,36 @@ CERTIFICATES = "store-certs"
 HEADER = '# Written by "storectl init", which keeps the settings that you add.\n'
 INCLUDE = f"include '{SETTINGS_FILE}'".encode()
 SETTING = re.compile(r"^[ \t]*([\w.]+)[ \t=]+(?:'((?:[^'\\\n]|''|\\.)*)'|([^\s#']+))", re.M)
+ESCAPE = re.compile(rb"''|\\([0-7]{1,3})|\\(.)")
+LETTER_ESCAPES = {"b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t"}
 HBA_BLOCK = re.compile(rb"^# BEGIN storectl\n.*?^# END storectl\n", re.M | re.S)
 STORE_WORKERS = 8
 # Creating WAL segments stalls commits, so keep enough of them to recycle.
 WAL_MINIMUM_MB = {"min_wal_size": 2048, "max_wal_size": 4096}
 
 
+def unescape(quoted: str) -> str:
+    """Read a quoted value as PostgreSQL's DeescapeQuotedString() does."""
+
+    def meaning(match: re.Match[bytes]) -> bytes:
+        if match[1]:
+            return bytes([int(match[1], 8) % 256])
+        character = os.fsdecode(match[2] or b"'")
+        return os.fsencode(LETTER_ESCAPES.get(character, character))
+
+    return os.fsdecode(ESCAPE.sub(meaning, os.fsencode(quoted)).partition(b"\0")[0])
+
+
 def read_settings(path: Path) -> dict[str, str]:
-    text = path.read_text(errors="surrogateescape") if path.exists() else ""
-    return {
-        name.lower(): bare or re.sub(r"['\\](.)", r"\1", quoted)
-        for name, quoted, bare in SETTING.findall(text)
-    }
+    text = os.fsdecode(path.read_bytes()) if path.exists() else ""
+    return {name.lower(): bare or unescape(quoted) for name, quoted, bare in SETTING.findall(text)}
 
 
 def format_settings(settings: dict[str, str]) -> bytes:
-    escapes = str.maketrans({"'": "''", "\\": "\\\\"})
+    letters = {character: f"\\{letter}" for letter, character in LETTER_ESCAPES.items()}
+    escapes = str.maketrans({"'": "''", "\\": "\\\\", **letters})
     lines = (f"{name} = '{value.translate(escapes)}'\n" for name, value in settings.items())
-    return (HEADER + "".join(lines)).encode(errors="surrogateescape")
+    return os.fsencode(HEADER + "".join(lines))
 
 
 def add_to_list(items: str, item: str) -> str:

@@ -20,6 +20,16 @@ Row = dict[str, Any]
 DETACHED = re.compile("this node (is detached|was removed)")
 ADDRESS_OPTIONS = ("host", "hostaddr", "port", "dbname")
 
+# A database's owner chooses the defaults of these settings, also for a superuser's session.
+SETTINGS = """
+    SET search_path = pg_catalog, pg_temp; SET quote_all_identifiers = off;
+    SET transform_null_equals = off
+"""
+
+
+class NoStoreError(psycopg2.OperationalError):  # type: ignore[misc]
+    """The server responds, but lacks the extension."""
+
 
 def describe(error: Exception) -> str:
     """Return the message of an error, with the server's DETAIL if there is one."""
@@ -50,9 +60,13 @@ class NoticePrinter:
 
 
 class Session:
-    """A connection in autocommit mode."""
+    """A connection in autocommit mode.
 
-    def __init__(self, parameters: Mapping[str, str]) -> None:
+    Without the extension, anybody could own a schema named store.  The user of a bare session
+    must therefore call has_extension() before it names anything in that schema.
+    """
+
+    def __init__(self, parameters: Mapping[str, str], *, bare: bool = False) -> None:
         self.parameters = dict(parameters)
         defaults = {
             "fallback_application_name": "storectl",
@@ -62,9 +76,17 @@ class Session:
         }
         keywords: dict[str, Any] = {**defaults, **parameters, "client_encoding": "UTF8"}
         self.connection: Any = psycopg2.connect(**keywords)
+        if self.connection.get_parameter_status("standard_conforming_strings") != "on":
+            # psycopg2 chooses its quoting when it connects, and poolers refuse startup options.
+            options = f"{self.connection.info.options} -c standard_conforming_strings=on"
+            self.connection.close()
+            self.connection = psycopg2.connect(**keywords | {"options": options})
         self.connection.autocommit = True
         self.connection.notices = NoticePrinter()
-        self.rows("SET search_path = pg_catalog, pg_temp")
+        self.rows(SETTINGS)
+        if not (bare or self.has_extension()):
+            database = self.connection.info.dbname
+            raise NoStoreError(f'extension "store" is not installed in database "{database}"')
 
     def rows(self, query: object, *arguments: object) -> list[Row]:
         with self.connection.cursor() as cursor:
@@ -103,8 +125,15 @@ class Session:
             )
             yield
 
+    def version(self) -> str | None:
+        """Return the version of the extension's SQL objects, if they are installed."""
+        version: str | None = self.value(
+            "SELECT extversion FROM pg_extension WHERE extname = 'store'"
+        )
+        return version
+
     def has_extension(self) -> bool:
-        return bool(self.rows("SELECT 1 FROM pg_extension WHERE extname = 'store'"))
+        return self.version() is not None
 
     def status(self) -> Row:
         (row,) = self.rows("SELECT s.*, h.* FROM store.status s, store.health() h")
@@ -123,14 +152,17 @@ class Session:
         """Connect to one of members(), by default with the credentials of this session."""
         return self if member["is_self"] else self.to_address(member["conninfo"], credentials)
 
-    def to_address(self, conninfo: str, credentials: Mapping[str, str] | None = None) -> "Session":
+    def to_address(
+        self, conninfo: str, credentials: Mapping[str, str] | None = None, *, bare: bool = False
+    ) -> "Session":
         # A member announces its address.  It has no say in how we authenticate it.
         address = parse_dsn(conninfo)
         own = credentials or self.parameters
         return Session(
             {"port": "5432", "dbname": self.connection.info.dbname}
             | {key: value for key, value in own.items() if key not in ADDRESS_OPTIONS}
-            | {key: value for key, value in address.items() if key in ADDRESS_OPTIONS}
+            | {key: value for key, value in address.items() if key in ADDRESS_OPTIONS},
+            bare=bare,
         )
 
     def to_all_members(self) -> tuple[dict[str, "Session"], list[str]]:
@@ -184,7 +216,7 @@ def connect(options: Namespace) -> Session:
         try:
             session = Session(bundle.address(member) | bundle.credentials() | given)
         except psycopg2.OperationalError as error:
-            failures.append(f"\n  {member.name}: {describe(error)}")
+            failures.append(f"\n{member.name}: {describe(error)}")
             continue
         if session.is_serving():
             return session

@@ -81,14 +81,14 @@ class Enrollment:
     def provision(self) -> None:
         """Use one transaction, so that the member never serves without its clients' grants."""
         session = self.session
-        wanted = []
+        wanted = None
         if self.needs_access and self.donor:
             progress("copying roles and grants from the cluster")
             wanted = access.export(self.donor)
-            foreign = [row for row in wanted if row["name"] not in ROLES]
+            foreign = [row for row in wanted.rows if row["name"] not in ROLES]
             access.check_role_clashes(session, foreign, self.options)
         with session.transaction():
-            session.rows("CREATE EXTENSION IF NOT EXISTS store")
+            access.create_extension(session, wanted)
             for role, attributes in ROLES.items():
                 if session.value("SELECT to_regrole(%s)", role) is None:
                     session.rows(SQL("CREATE ROLE {} {}").format(Identifier(role), SQL(attributes)))

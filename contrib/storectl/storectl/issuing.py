@@ -63,7 +63,6 @@ def plan(request: Request) -> list[Bundle]:
         "address", [host_and_port(m.host, port) for m in members for port in (m.port, m.etcd_port)]
     )
     database = request.database or (existing[0].database if existing else "postgres")
-    check_name(database)
     roles = dict.fromkeys(by_name, PEER_ROLE) | {"admin": ADMIN_ROLE} | {c: c for c in clients}
     return [Bundle(request.directory / n, n, role, database, members) for n, role in roles.items()]
 

@@ -1,6 +1,12 @@
-"""Results go to standard output; progress, warnings and prompts go to standard error."""
+"""Results go to standard output; progress, warnings and prompts go to standard error.
+
+Names, values and server messages can hold a user's control characters, so all output passes
+through this module.  Text shows them as Python escapes.  JSON and YAML have escapes of their
+own, which keep the value exact.
+"""
 
 import json
+import re
 import sys
 import time
 from argparse import Namespace
@@ -8,9 +14,13 @@ from collections.abc import Callable, Sequence
 
 from storectl.errors import CommandError, Exit
 
+# Control characters other than the line feed, and those that break or reorder a line.
+CONTROL = re.compile(r"[\0-\t\v-\x1f\x7f-\x9f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]")
+
 
 def progress(message: str) -> None:
-    print(message, file=sys.stderr, flush=True)
+    """Indent continuation lines, so that quoted text cannot pass for another message."""
+    print("\n  ".join(map(printable, message.split("\n"))), file=sys.stderr, flush=True)
 
 
 def warn(message: str) -> None:
@@ -31,8 +41,23 @@ def wait_for(obstacle: Callable[[], str | None], timeout: float) -> None:
         time.sleep(min(2, 0.1 + (now - start) / 10))
 
 
+def print_line(text: str, color: int = 0) -> None:
+    """The color is an SGR parameter."""
+    print(f"\033[{color}m{printable(text)}\033[0m" if color else printable(text))
+
+
+def print_lines(text: str) -> None:
+    """Print text whose line breaks are all its own, such as a Table."""
+    print("\n".join(map(printable, text.split("\n"))))
+
+
+def print_document(text: str) -> None:
+    """Print JSON, or YAML that has CONTROL characters only between double quotes."""
+    sys.stdout.write(CONTROL.sub(lambda match: f"\\u{ord(match[0]):04x}", text))
+
+
 def print_json(value: object) -> None:
-    print(json.dumps(value, indent=4, ensure_ascii=False, default=str))
+    print_document(json.dumps(value, indent=4, ensure_ascii=False, default=str) + "\n")
 
 
 def report(options: Namespace, value: object, text: str) -> None:
@@ -40,7 +65,7 @@ def report(options: Namespace, value: object, text: str) -> None:
     if options.json:
         print_json(value)
     else:
-        print(text)
+        print_lines(text)
 
 
 def printable(value: object) -> str:

@@ -29,6 +29,13 @@ def execute(*command: object) -> str:
     return done.stdout.rstrip("\n")
 
 
+def check_shell_safe(path: Path) -> None:
+    """pg_ctl passes the data directory to a shell, between double quotes and unescaped."""
+    if not set(str(path)).isdisjoint('"$`\\\n'):
+        hint = 'Use a path without line breaks and the characters ", $, ` and \\.'
+        raise CommandError(f"pg_ctl cannot start a server in {path}", hint, Exit.USAGE)
+
+
 def become(uid: int) -> None:
     """If root, continue as the server's owner, who may control the paths that we write to."""
     if os.getuid() == 0:
@@ -98,7 +105,8 @@ class Server:
         lines = (self.data / "postmaster.pid").read_text().split("\n")
         if len(lines) < 6:
             raise CommandError("the server is starting", code=Exit.UNAVAILABLE)
-        return Session({"host": lines[4] or "localhost", "port": lines[3], "dbname": database})
+        address = {"host": lines[4] or "localhost", "port": lines[3], "dbname": database}
+        return Session(address, bare=True)
 
 
 class DebianServer(Server):

@@ -47,7 +47,7 @@ class Supervisor:
             session = self.server.connect(self.database)
             session.rows("SET statement_timeout = '5s'")
             query = "SELECT store.transfer_leadership() FROM store.status WHERE state = 'leader'"
-            if leader := session.value(query):
+            if session.has_extension() and (leader := session.value(query)):
                 progress(f'transferred leadership to "{leader}"')
         os.kill(self.pid, signal.SIGINT)
 

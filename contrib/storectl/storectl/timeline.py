@@ -8,6 +8,7 @@ from functools import cached_property
 from storectl.database import Session
 from storectl.errors import CommandError, Exit
 from storectl.manifest.kinds import Catalog, Kind, plural
+from storectl.visibility import Scope
 
 TIME_HELP = "a timestamp, or a duration before now such as 10m or 1h30m"
 
@@ -37,6 +38,9 @@ class Target:
     def __str__(self) -> str:
         place = f' in namespace "{self.namespace}"' if self.namespace else ""
         return f'{self.kind.label} "{self.name}"{place}'
+
+    def scope(self, origin: str | None) -> Scope:
+        return Scope(self.kind.name, self.namespace, self.kind.group, origin)
 
     @property
     def stored_kinds(self) -> list[str]:

@@ -26,7 +26,7 @@ END $$;
 CREATE FUNCTION pb(field int, value bigint) RETURNS bytea
 	RETURN varint(field * 8) || varint(value);
 CREATE FUNCTION pb(field int, value text) RETURNS bytea
-	RETURN varint(field * 8 + 2) || varint(length(value)) || value::bytea;
+	RETURN varint(field * 8 + 2) || varint(length(value::bytea)) || value::bytea;
 CREATE FUNCTION etcd(method text, requests bytea[]) RETURNS bigint
 	RETURN (SELECT count(*) FROM store_internal.etcd_calls(
 		array_fill(method, ARRAY[cardinality(requests)]), requests,

@@ -20,7 +20,8 @@ from storectl.manifest.kinds import DEFINITION, Catalog, Kind, defined_kind
 from storectl.manifest.objects import Object
 from storectl.manifest.printer import print_objects
 from storectl.manifest.reader import Reader
-from storectl.output import printable, warn
+from storectl.output import print_line, warn
+from storectl.visibility import Scope, Visibility
 
 VERBS = {"Created": "created", "Unchanged": "unchanged"}
 DRY_RUN = {"none": "", "client": " (dry run)", "server": " (server dry run)"}
@@ -75,6 +76,7 @@ class Applier:
             kind = Kind(*type_of(manifest), namespaced=True, aliases=[])
             self.catalog.add(kind)
             warn(f"found no CustomResourceDefinition of {kind.label}; treating it as namespaced")
+            Visibility(self.session, Scope(DEFINITION[1], "", DEFINITION[0], "sql")).warn()
         return kind
 
     def prepare(self, manifest: Object, kind: Kind) -> Object:
@@ -122,6 +124,12 @@ class Applier:
             manifest["metadata"].get("namespace"),
             manifest["apiVersion"],
         )
+        if not exists:
+            group, kind = type_of(manifest)
+            scope = Scope(kind, manifest["metadata"].get("namespace") or "", group, "sql")
+            visibility = Visibility(self.session, scope)
+            visibility.require()
+            visibility.warn()
         return "created" if not exists else "configured" if changes else "unchanged", manifest
 
     def apply(self, value: Any) -> tuple[Kind, str, Object] | None:
@@ -164,8 +172,8 @@ def run(options: Namespace) -> Exit:
         if output in ("yaml", "json"):
             results.append(objects.without_metadata(result, ["managedFields"]))
         else:
-            name = printable(f"{kind.label}/{result['metadata']['name']}")
-            print(name if output else f"{name} {verb}{DRY_RUN[options.dry_run]}")
+            name = f"{kind.label}/{result['metadata']['name']}"
+            print_line(name if output else f"{name} {verb}{DRY_RUN[options.dry_run]}")
     if results:
         print_objects(results, output, single=len(found) == 1)
     if not count and not reader.errors:

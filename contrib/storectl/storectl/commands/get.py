@@ -18,7 +18,8 @@ from storectl.manifest.columns import columns
 from storectl.manifest.kinds import Catalog, Kind
 from storectl.manifest.objects import Object, without_metadata
 from storectl.manifest.printer import print_objects
-from storectl.output import Table, printable, progress
+from storectl.output import Table, print_lines, printable, progress
+from storectl.visibility import Access, Scope, Visibility
 
 PAGE = 500
 CATEGORY_ALL = "po,rc,svc,ds,deploy,rs,sts,hpa,cj,job"
@@ -72,6 +73,9 @@ class Query:
         self.namespace = options.namespace if in_one else None
         self.selectors = (options.selector, options.field_selector)
         self.origin = options.origin
+        place = self.namespace if self.kind.namespaced else ""
+        scope = Scope(self.kind.name, place, self.kind.group, self.origin)
+        self.visibility = Visibility(self.session, scope)
 
     def objects(self) -> Iterator[Object]:
         for name in self.names:
@@ -155,7 +159,15 @@ def trim(item: Object, options: Namespace) -> Object:
 def check_found(queries: list[Query], options: Namespace) -> None:
     missing = [name for query in queries for name in query.missing]
     if missing and not options.ignore_not_found:
-        raise CommandError(f"{', '.join(missing)} not found")
+        is_certain = all(query.visibility.is_complete for query in queries if query.missing)
+        among = "" if is_certain else " among the objects that this role can read"
+        raise CommandError(f"{', '.join(missing)} not found{among}")
+
+
+def describe_empty(queries: list[Query]) -> str:
+    is_certain = all(query.visibility.is_complete for query in queries)
+    text = "No resources found" if is_certain else "This role sees no resources"
+    return text + (f" in {queries[0].namespace} namespace." if queries[0].namespace else ".")
 
 
 def watch(query: Query, options: Namespace) -> NoReturn:
@@ -167,7 +179,7 @@ def watch(query: Query, options: Namespace) -> NoReturn:
                 shown = {"type": event, "object": item} if options.output_watch_events else item
                 print_objects([shown], options.output, single=True, streaming=True)
         elif text := listing.format(items, event):
-            print(text)
+            print_lines(text)
 
     show("ADDED", query.objects())
     check_found([query], options)
@@ -186,20 +198,27 @@ def run(options: Namespace) -> Exit:
         raise CommandError("--watch accepts only one resource type", code=Exit.USAGE)
     catalog = Catalog(connect(options))
     queries = [Query(catalog, text, names, options) for text, names in targets.items()]
+    denied = [query for query in queries if query.visibility.access is Access.NONE]
+    if len(denied) == len(queries) == 1:
+        raise denied[0].visibility.denial()
+    for query in queries:
+        query.visibility.warn()
+    queries = [query for query in queries if query not in denied]
     if options.watch:
         watch(queries[0], options)
 
     if options.output in ("yaml", "json"):
         items = [trim(item, options) for query in queries for item in query.objects()]
-        if items or not name_count:
+        if items or not (name_count or denied):
             print_objects(items, options.output, single=name_count == len(items) == 1)
     else:
-        several = len(queries) > 1
+        several = len(targets) > 1
         tables = [Listing(q.kind, options, qualified=several).format(q.objects()) for q in queries]
         if any(tables):
-            print(("\n" if options.output == "name" else "\n\n").join(filter(None, tables)))
-        elif not name_count and not options.ignore_not_found:
-            namespace = queries[0].namespace
-            progress("No resources found" + (f" in {namespace} namespace." if namespace else "."))
+            print_lines(("\n" if options.output == "name" else "\n\n").join(filter(None, tables)))
+        elif not (name_count or denied or options.ignore_not_found):
+            progress(describe_empty(queries))
+    if denied:
+        raise denied[0].visibility.denial()
     check_found(queries, options)
     return Exit.OK

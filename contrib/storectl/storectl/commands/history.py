@@ -14,9 +14,10 @@ from operator import itemgetter
 
 from storectl import arguments
 from storectl.database import Row, Session, connect
-from storectl.errors import Exit
-from storectl.output import printable, progress
-from storectl.timeline import TIME_HELP, add_target, resolve_target, resolve_time
+from storectl.errors import CommandError, Exit
+from storectl.output import print_document, print_line, progress
+from storectl.timeline import TIME_HELP, Target, add_target, resolve_target, resolve_time
+from storectl.visibility import Visibility
 
 PLAIN, BOLD, RED, GREEN = 0, 1, 31, 32
 
@@ -28,6 +29,18 @@ CHANGES = """
             CASE WHEN new_value IS NULL THEN 'new_value' END])::text AS json
     FROM unnest(%s) AS k, store.changes(coalesce(%s, store.history_start(k)), %s, k, %s, %s, %s) c
     WHERE api_group = %s ORDER BY resource_version, ordinal, type = 'ADDED', path COLLATE "C"
+"""
+
+# The tables that hold states of objects, and the origin of their rows.
+STATE_TABLES = {
+    "store.resources": "'sql'",
+    "store.keys": "origin",
+    "store.state_history": "'sql'",
+    "store.key_history": "origin",
+}
+VISIBLE = """
+    SELECT true FROM {table} WHERE {origin} = coalesce(%s, {origin})
+        AND (api_group, kind, coalesce(namespace, ''), name) = (%s, %s, %s, %s) LIMIT 1
 """
 
 
@@ -64,9 +77,20 @@ def has_keys(session: Session, kind: str) -> bool:
     )
 
 
+def is_visible(session: Session, target: Target, origin: str | None) -> bool:
+    """Tell whether the role sees any state of the object.  Older grants lack some views."""
+    identity = (target.kind.group, target.kind.name, target.namespace, target.name)
+    return any(
+        session.value("SELECT has_table_privilege(%s, 'SELECT')", table)
+        and session.value(VISIBLE.format(table=table, origin=column), origin, *identity)
+        for table, column in STATE_TABLES.items()
+    )
+
+
 def run(options: Namespace) -> Exit:
     session = connect(options)
     target = resolve_target(session, options)
+    visibility = Visibility(session, target.scope(options.origin))
     period = [resolve_time(session, text) for text in (options.since, options.until)]
     # The plural has its own retention, which matters only if the kind is stored encrypted.
     kinds = [k for k in target.stored_kinds if k == target.kind.name or has_keys(session, k)]
@@ -75,8 +99,13 @@ def run(options: Namespace) -> Exit:
         *(kinds, *period, target.namespace, target.name),
         *(options.origin, target.kind.group),
     )
+    if not changes:
+        visibility.require()
+    visibility.warn()
+    if not (changes or visibility.is_complete or is_visible(session, target, options.origin)):
+        raise CommandError(f"this role sees neither {target} nor a change of it")
     if options.json:
-        print("[" + ",\n ".join(change["json"] for change in changes) + "]")
+        print_document("[" + ",\n ".join(change["json"] for change in changes) + "]\n")
         return Exit.OK
     if not changes:
         since = period[0] or session.value("SELECT store.history_start(%s)", target.kind.name)
@@ -85,5 +114,5 @@ def run(options: Namespace) -> Exit:
         options.color == "auto" and sys.stdout.isatty() and not os.environ.get("NO_COLOR")
     )
     for style, line in lines(changes, full=options.full):
-        print(f"\033[{style}m{printable(line)}\033[0m" if color and style else printable(line))
+        print_line(line, style if color else PLAIN)
     return Exit.OK

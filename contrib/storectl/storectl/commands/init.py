@@ -25,7 +25,7 @@ from storectl.database import Session
 from storectl.enrollment import Enrollment
 from storectl.errors import CommandError, Exit
 from storectl.output import confirm, progress, report, wait_for
-from storectl.server import Server, open_server
+from storectl.server import Server, check_shell_safe, open_server
 from storectl.supervisor import Supervisor
 
 
@@ -63,7 +63,7 @@ def find_database(server: Server, name: str) -> Session | None:
         hint = 'Choose another database with "storectl certs --database".'
         raise CommandError(f'database "{name}" has encoding {encoding}, not UTF8', hint)
     session = server.connect(name)
-    if session.value("SELECT extversion FROM pg_extension WHERE extname = 'store'") == "0.1":
+    if session.version() == "0.1":
         raise CommandError("the extension is at version 0.1", "Run ALTER EXTENSION store UPDATE.")
     return session
 
@@ -127,6 +127,8 @@ def run(options: Namespace) -> Exit:
     # Read the bundle now: it may be unreadable once we are the server's owner.
     contents = {name: (source.directory / name).read_bytes() for name in MEMBER_FILES}
     authority = pki.read_certificate(source.directory / "ca.crt").subject
+    if options.pgdata and not options.foreground:
+        check_shell_safe(options.pgdata.resolve())
     server = open_server(options.pgdata, options.bindir, source.member.port)
     bundle = replace(source, directory=server.directory / configuration.CERTIFICATES)
     files = {bundle.directory / name: content for name, content in contents.items()}

@@ -23,7 +23,7 @@ from storectl.bundle import MEMBER_SYNTAX, Bundle, Member
 from storectl.database import Session, connect, describe
 from storectl.enrollment import not_ready
 from storectl.errors import CommandError, Exit
-from storectl.output import confirm, progress, report, wait_for, warn
+from storectl.output import confirm, printable, progress, report, wait_for, warn
 
 
 def configure(parser: ArgumentParser) -> None:
@@ -83,11 +83,12 @@ class Change:
         """Connect to the member's server, if it runs.  With --certs it can be set up later."""
         try:
             if self.current and (member is None or self.is_at(member)):
-                target = self.session.to_member(self.current)
+                conninfo = self.current["conninfo"]
             elif member:
-                target = self.session.to_address(make_dsn(host=member.host, port=member.port))
+                conninfo = make_dsn(host=member.host, port=member.port)
             else:
                 raise CommandError(f'"{self.name}" is not a member')
+            target = self.session.to_address(conninfo, bare=True)
         except psycopg2.OperationalError:
             if self.options.certs is None:
                 raise
@@ -121,7 +122,7 @@ class Change:
 
     def admit(self, target: Session, *, rebuild: bool) -> None:
         wanted = access.export(self.session)
-        access.check_role_clashes(target, wanted, self.options)
+        access.check_role_clashes(target, wanted.rows, self.options)
         is_new = not target.has_extension()
         if is_new:
             # With a list that lacks its own name, the node can only join, and serves only then.
@@ -130,7 +131,7 @@ class Change:
             declare(target, Member("_seed", host, int(seed.get("port", 5432)), 2379).entry)
         progress("copying roles and grants")
         with target.transaction():
-            target.rows("CREATE EXTENSION IF NOT EXISTS store")
+            access.create_extension(target, wanted)
             access.copy(target, wanted, revoke=rebuild)
         if not is_new:
             query = "SELECT store.rejoin(%s)" if rebuild else "SELECT store.join(%s)"
@@ -204,12 +205,11 @@ def sync(options: Namespace) -> Exit:
     wanted = access.export(source)
     changes = {}
     for name, session in sessions.items():
-        present = access.export(session)
-        surplus = [row for row in access.missing(present, wanted) if row["undo"]]
-        if rows := access.missing(wanted, present) + surplus:
+        lacking, surplus = access.differences(session, wanted)
+        if rows := lacking + surplus:
             changes[name] = sorted({f"{row['kind']} ({row['name']})" for row in rows})
     if changes:
-        lines = "".join(f"\n  {name}: {', '.join(items)}" for name, items in changes.items())
+        lines = "".join("\n" + printable(f"{n}: {', '.join(c)}") for n, c in changes.items())
         confirm(options, f'These differ from "{options.member}", and will be replaced:{lines}')
     for name, session in sessions.items():
         if name in changes:

@@ -16,6 +16,7 @@ from storectl.errors import CommandError, Exit
 from storectl.output import Table, confirm, printable, progress, report, warn
 from storectl.restore import label, owners_first, restore_keys, restore_resources
 from storectl.timeline import TIME_HELP, Target, add_target, resolve_target, resolve_time
+from storectl.visibility import Scope, Visibility
 
 RESTORE = "restore"
 PLAN_COLUMNS = ("kind", "namespace", "name", "revision", "action")
@@ -136,6 +137,9 @@ def find_deletion(session: Session, target: Target, origin: str | None, since: s
             found += session.rows(deletions, *identity)
     origins = {row["origin"]: row for row in found if origin in (None, row["origin"])}
     if not origins:
+        visibility = Visibility(session, target.scope(origin))
+        visibility.require()
+        visibility.warn()
         raise CommandError(
             f"found no deletion of {target}",
             "It may be terminating, or have been deleted before the retained history."
@@ -153,6 +157,9 @@ def check_namespace(session: Session, origin: str, name: str, *, must_exist: boo
     live = session.value(f"SELECT store.decode(value) FROM store.keys {where}", origin, name)
     if live and live.get("metadata", {}).get("deletionTimestamp"):
         raise CommandError(f'namespace "{name}" is terminating', "Wait until it is gone.")
+    if name and not live:
+        if caveat := Visibility(session, Scope("Namespace", "", "", origin)).caveat():
+            warn(f'namespace "{name}" may be terminating or deleted: {caveat}')
     deleted = f"SELECT true FROM store.key_history {where} AND deleted"
     if must_exist and not live and session.value(deleted, origin, name):
         raise CommandError(f'namespace "{name}" was deleted', "Undelete or create it first.")
@@ -166,7 +173,10 @@ def warn_of_missing_owners(session: Session, origin: str, states: list[Row]) -> 
         missing -= {row["uid"] for row in session.rows(query, origin, list(missing))}
     for state in states:
         if state["owners"] and missing.issuperset(state["owners"]):
-            warn(f"found no owner of {label(state)}; the garbage collector may delete it again")
+            scope = Scope(None, None, None, origin)
+            seen = "" if Visibility(session, scope).is_complete else " that this role can read"
+            risk = "the garbage collector may delete it again"
+            warn(f"found no owner of {label(state)}{seen}; {risk}")
 
 
 def check_complete(session: Session, revision: int, *, partial: bool) -> None:
@@ -225,13 +235,25 @@ def make_plan(session: Session, target: Target, options: Namespace) -> tuple[str
         check_complete(session, revision, partial=options.partial)
     plan = owners_first(session.rows(query, revision, revision, deletion["key"], origin, contents))
     if not plan:
+        warn_of_omissions(session, target, origin)
         raise CommandError(f"found no deleted state of {target} at that time")
     states = [state for state in plan if state["action"] == RESTORE]
     warn_of_missing_owners(session, origin, states)
     warn_of_rollouts(states)
-    if contents and session.value("SELECT row_security_active('store.events')"):
-        progress("The plan omits objects that this role cannot read. Secrets need their own grant.")
     return origin, plan
+
+
+def warn_of_omissions(session: Session, target: Target, origin: str) -> bool:
+    """Tell whether grants may hide contents of a namespace."""
+    if target.kind.label != "namespace":
+        return False
+    scopes = (Scope(None, target.name, None, origin), Scope("Secret", target.name, "", origin))
+    caveats = [caveat for scope in scopes if (caveat := Visibility(session, scope).caveat())]
+    for caveat in caveats:
+        warn(caveat)
+    if caveats:
+        progress("The plan omits objects that this role cannot read. Secrets need their own grant.")
+    return bool(caveats)
 
 
 def run(options: Namespace) -> Exit:
@@ -239,12 +261,16 @@ def run(options: Namespace) -> Exit:
     target = resolve_target(session, options)
     session.rows("SET jit = off; BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY")
     origin, plan = make_plan(session, target, options)
+    is_partial = warn_of_omissions(session, target, origin)
     session.rows("COMMIT")
 
     shown = [{column: state[column] for column in PLAN_COLUMNS} for state in plan]
     header = [column.upper() for column in PLAN_COLUMNS]
     report(options, shown, Table().format([header, *(list(row.values()) for row in shown)]))
     states = [state for state in plan if state["action"] == RESTORE]
+    if is_partial and not states:
+        hint = "Repeat the command as a role that can read the whole namespace."
+        raise CommandError("only objects that this role cannot read may be left to restore", hint)
     if not states:
         progress("Nothing to restore.")
     elif not options.dry_run:

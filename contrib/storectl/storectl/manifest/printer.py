@@ -8,7 +8,7 @@ from typing import Any
 import yaml
 
 from storectl.manifest.scalars import TAG, WORDS
-from storectl.output import print_json
+from storectl.output import CONTROL, print_document, print_json
 
 LIKE_A_NUMBER = re.compile(r"(?=.*[0-9])[-+.0-9][-+.,:_0-9a-fA-FoOxXtTzZ ]*")
 # The characters that survive without an escape.
@@ -19,7 +19,7 @@ PRINTABLE = re.compile(
 
 def represent_text(dumper: Any, text: str) -> Any:
     style = None
-    if not PRINTABLE.fullmatch(text):
+    if CONTROL.search(text) or not PRINTABLE.fullmatch(text):
         style = '"'
     elif "\n" in text:
         style = "|"
@@ -40,14 +40,14 @@ def sort_keys(value: Any) -> Any:
 
 
 def print_yaml(documents: Iterable[object], *, explicit_start: bool) -> None:
-    yaml.safe_dump_all(
+    text = yaml.safe_dump_all(
         documents,
-        sys.stdout,
         sort_keys=False,
         allow_unicode=True,
         explicit_start=explicit_start,
         width=sys.maxsize,
     )
+    print_document(text)
 
 
 def print_objects(items: list[Any], output: str, *, single: bool, streaming: bool = False) -> None:
