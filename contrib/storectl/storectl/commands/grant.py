@@ -3,10 +3,13 @@
   storectl grant kube write-keys --prefix /registry/ --create
   storectl grant deployer write -n shop --password-stdin <password.txt
   storectl grant deployer write -n shop --revoke
+  storectl grant auditor read --any-origin
+  storectl grant app read-keys --hex --key 00ff --from-key
 
 "read" and "write" apply to objects, and exclude Secrets unless --kind names
-them.  "read-keys" and "write-keys" apply to etcd keys.  A role from --create
-logs in with the certificate from "storectl certs --client ROLE".
+them.  "read" covers SQL resources, or the objects of API servers with --origin
+or --any-origin.  "read-keys" and "write-keys" apply to etcd keys.  A role from
+--create logs in with the certificate from "storectl certs --client ROLE".
 The command needs a superuser, and is safe to repeat.
 """
 
@@ -34,7 +37,11 @@ SCOPES = {
     "write-keys": ("key", "range_end"),
     "monitor": (),
     "admin": (),
+    "peer": ("member",),
 }
+# Options that modify an argument.
+MODIFIERS = {"any_origin": "origin", "from_key": "range_end", "hex": "key"}
+DROP_OWNED = 'Run DROP OWNED BY on one member, then "storectl member sync".'
 
 
 def configure(parser: ArgumentParser) -> None:
@@ -44,9 +51,15 @@ def configure(parser: ArgumentParser) -> None:
     add("--api-group", help='only this API group; "" is the core group')
     add("--kind", help="only this kind")
     add("-n", "--namespace", help='only this namespace; "" means cluster-scoped objects')
-    add("--origin", help="the objects of the API server with this etcd prefix")
+    origin = parser.add_mutually_exclusive_group().add_argument
+    origin("--origin", help="the objects of the API server with this etcd prefix")
+    origin("--any-origin", action="store_true", help="the objects of all API servers")
     add("--prefix", "--key", dest="key", type=os.fsencode, help="only keys with this prefix")
-    add("--range-end", type=os.fsencode, help="the keys from --key up to, but not including, this")
+    end = parser.add_mutually_exclusive_group().add_argument
+    end("--range-end", type=os.fsencode, help="the keys from --key up to, but not including, this")
+    end("--from-key", action="store_true", help="all keys from --key on")
+    add("--hex", action="store_true", help="--key and --range-end are in hexadecimal")
+    add("--member", help='with "peer": the name or node ID of the only member to use the role')
     add("--allow-partial", action="store_true", help="proceed although members are unreachable")
     one_of = parser.add_mutually_exclusive_group().add_argument
     one_of("--create", action="store_true", help="create the role, for login by certificate")
@@ -55,22 +68,51 @@ def configure(parser: ArgumentParser) -> None:
     arguments.define(parser, run)
 
 
-def statement(options: Namespace) -> tuple[str, list[object]]:
+def from_hex(text: bytes) -> bytes:
+    try:
+        return bytes.fromhex(os.fsdecode(text))
+    except ValueError:
+        raise CommandError(f'"{os.fsdecode(text)}" is not hexadecimal', code=Exit.USAGE) from None
+
+
+def call(options: Namespace) -> tuple[str, dict[str, object]]:
+    """Return the SQL function, and its arguments other than the role."""
     scope = {name: getattr(options, name) for names in SCOPES.values() for name in names}
     scope = {name: value for name, value in scope.items() if value is not None}
-    for name in scope.keys() - SCOPES[options.access]:
-        option = "prefix" if name == "key" else name.replace("_", "-")
-        raise CommandError(f'--{option} does not apply to "{options.access}"', code=Exit.USAGE)
-    if options.revoke and not SCOPES[options.access]:
-        hint = 'Run DROP OWNED BY on one member, then "storectl member sync".'
-        raise CommandError(f'"{options.access}" cannot be revoked on its own', hint, Exit.USAGE)
+    for name in [*scope, *(flag for flag in MODIFIERS if getattr(options, flag))]:
+        if MODIFIERS.get(name, name) not in SCOPES[options.access]:
+            option = "prefix" if name == "key" else name.replace("_", "-")
+            raise CommandError(f'--{option} does not apply to "{options.access}"', code=Exit.USAGE)
+    if options.revoke and options.access == "peer":
+        raise CommandError('"peer" cannot be revoked on its own', DROP_OWNED, Exit.USAGE)
+    if options.hex:
+        scope = {name: from_hex(value) for name, value in scope.items()}
+    if options.any_origin:
+        scope["origin"] = None
+    if options.from_key:
+        scope["range_end"] = b"\0"
     level, _, keys = options.access.partition("-")
     if keys:
         scope["access"] = level
-    function = f"{'revoke' if options.revoke else 'grant'}_{keys or level}"
-    named = "".join(f", {name} => %s" for name in scope)
-    query = f"SELECT store.{function}(quote_ident(%s)::regrole{named})"
-    return query, [options.role, *scope.values()]
+    return f"{'revoke' if options.revoke else 'grant'}_{keys or level}", scope
+
+
+def node_id(session: Session, member: str) -> int:
+    """A number need not be the ID of a member yet."""
+    ids: dict[str, int] = {row["name"]: row["node_id"] for row in session.members()}
+    if member not in ids and not member.isdecimal():
+        raise CommandError(f'"{member}" is not a member')
+    return ids[member] if member in ids else int(member)
+
+
+def check_function(session: Session, member: str, function: str) -> None:
+    query = "SELECT true FROM pg_proc WHERE pronamespace = 'store'::regnamespace AND proname = %s"
+    if not session.value(query, function):
+        raise CommandError(
+            f'member "{member}" has version {session.version()} of the extension,'
+            f" which lacks store.{function}(); nothing was changed",
+            f"Update it with ALTER EXTENSION, or revoke all of the role's grants. {DROP_OWNED}",
+        )
 
 
 def read_verifier(session: Session, role: str) -> str:
@@ -97,7 +139,7 @@ def create_role(session: Session, name: str, verifier: str | None) -> None:
 
 
 def run(options: Namespace) -> Exit:
-    query, values = statement(options)
+    function, scope = call(options)
     entry = connect(options)
     if entry.status()["state"] in ("starting", "unjoined", "detached"):
         raise CommandError("this node is not an active member", code=Exit.UNAVAILABLE)
@@ -105,9 +147,14 @@ def run(options: Namespace) -> Exit:
     if unreachable and not options.allow_partial:
         hint = "Nothing was changed. Use --allow-partial to change the other members."
         raise CommandError(f"could not connect to {', '.join(unreachable)}", hint, Exit.UNAVAILABLE)
+    if options.member is not None:
+        scope["member"] = node_id(entry, options.member)
+    named = "".join(f", {name} => %s" for name in scope)
+    query = f"SELECT store.{function}(quote_ident(%s)::regrole{named})"
     verifier = read_verifier(entry, options.role) if options.password_stdin else None
     creates = options.create or options.password_stdin
     for name, session in sessions.items():
+        check_function(session, name, function)
         if not (creates or options.revoke or has_role(session, options.role)):
             hint = "Use --create or --password-stdin."
             raise CommandError(f'role "{options.role}" does not exist on member "{name}"', hint)
@@ -118,7 +165,7 @@ def run(options: Namespace) -> Exit:
             with session.transaction():
                 if creates:
                     create_role(session, options.role, verifier)
-                session.rows(query, *values)
+                session.rows(query, options.role, *scope.values())
             done.append(name)
         except psycopg2.Error as error:
             if not (options.revoke and error.pgcode == UNDEFINED_OBJECT):
