@@ -20,7 +20,7 @@ FROM (VALUES
 		store_internal.history_floor, store_internal.retention, store_internal.sees_prefix,
 		store_internal.check_mirror_gaps, store_internal.revision_since,
 		store_internal.check_revision, store_internal.transitions, store_internal.changed_fields'),
-	('reader', '0.3', 'EXECUTE ON ROUTINE', 'store.decode'),
+	('reader', '0.3', 'EXECUTE ON ROUTINE', 'store.decode, store.read_access, store.channel'),
 
 	('read', '0.1', 'EXECUTE ON ROUTINE', 'store.get, store.list, store.list_page, store.export,
 		store.matches, store.wait_for, store.watch, store.diff'),

@@ -11,6 +11,13 @@
  * any more; so nothing that stays is missing in between.  An abort takes the
  * first half back, and so does the exit of the process.
  *
+ * A plain channel such as store.Pod carries all origins, and async.c delivers a
+ * notification to every listener of its name.  A role that may read only the SQL
+ * resources is therefore subscribed to a twin, [sql].Pod, which carries only those.
+ * The twin's notifications get the requested name back on their way to the client.
+ * Nothing that the role may not read is ever addressed to its session, and other
+ * listeners of the plain channel are not affected.
+ *
  * Copyright (c) 2026, store contributors
  *
  *-------------------------------------------------------------------------
@@ -18,6 +25,7 @@
 #include "api/hooks.h"
 
 #include "access/xact.h"
+#include "commands/async.h"
 #include "common/compat.h"
 #include "workers/listen_rights.h"
 #include "ipc/listeners.h"
@@ -30,7 +38,12 @@
 #include "utils/builtins.h"
 #include "utils/memutils.h"
 
+/* Nothing here needs Kerberos' headers. */
+#undef ENABLE_GSS
+#include "libpq/libpq.h"
+
 static ProcessUtility_hook_type prev_ProcessUtility;
+static const PQcommMethods *prev_comm_methods = NULL;
 
 /* LISTEN or UNLISTEN, of one channel or all. */
 typedef struct ListenAction
@@ -275,6 +288,12 @@ check_listen(const Listening *which)
 
 	if (!listeners_is_channel(which->channel))
 		return;
+	if (which->shape < 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("invalid channel name \"%s\"", which->channel),
+				 errdetail("No scope has this channel. Long values appear as a hash."),
+				 errhint("Use the name that store.channel() returns.")));
 	listen_rights_check(which);
 	session = palloc(sizeof(ListeningSession));
 	collect(session);
@@ -304,7 +323,7 @@ check_not_truncated(const char *channel, const PlannedStmt *pstmt, const char *q
 				(errcode(ERRCODE_NAME_TOO_LONG),
 				 errmsg("channel name is too long"),
 				 errdetail("Channel names are limited to %d bytes.", NAMEDATALEN - 1),
-				 errhint("Listen to all namespaces of the kind, or use store.watch().")));
+				 errhint("Use the name that store.channel() returns, which always fits.")));
 }
 
 /* Read what a statement does about listening; false if nothing. */
@@ -312,6 +331,7 @@ static bool
 read_action(Node *stmt, ListenAction *action)
 {
 	const char *channel = NULL;
+	Scope		scope;
 
 	if (IsA(stmt, ListenStmt))
 		channel = ((ListenStmt *) stmt)->conditionname;
@@ -327,7 +347,78 @@ read_action(Node *stmt, ListenAction *action)
 	action->which.role = GetUserId();
 	if (channel != NULL)
 		strlcpy(action->which.channel, channel, NAMEDATALEN);
+	if (listeners_is_channel(action->which.channel))
+		action->which.shape = channel_parse(action->which.channel, NIL, &scope);
 	return true;
+}
+
+/* Turn a plain channel into its twin for SQL resources, or the reverse. */
+static void
+switch_to_twin(Listening *which)
+{
+	bool		is_sql = which->shape == CHANNEL_PLAIN_SQL;
+
+	Assert(is_sql || which->shape == CHANNEL_PLAIN);
+	memcpy(which->channel, is_sql ? CHANNEL_PREFIX : CHANNEL_SQL_PREFIX, CHANNEL_PREFIX_LENGTH);
+	which->shape = is_sql ? CHANNEL_PLAIN : CHANNEL_PLAIN_SQL;
+}
+
+/* A NotificationResponse consists of a process ID, the channel and the payload. */
+static int
+put_message(char type, const char *body, size_t length)
+{
+	char	   *renamed;
+	int			result;
+
+	if (type != 'A' || !channel_is_reserved(body + sizeof(int32)))
+		return prev_comm_methods->putmessage(type, body, length);
+	renamed = memcpy(palloc(length), body, length);
+	memcpy(renamed + sizeof(int32), CHANNEL_PREFIX, CHANNEL_PREFIX_LENGTH);
+	result = prev_comm_methods->putmessage(type, renamed, length);
+	pfree(renamed);
+	return result;
+}
+
+static void
+rename_notifications_of_twins(void)
+{
+	static PQcommMethods methods;
+
+	if (prev_comm_methods != NULL)
+		return;
+	prev_comm_methods = PqCommMethods;
+	methods = *PqCommMethods;
+	methods.putmessage = put_message;
+	PqCommMethods = &methods;
+}
+
+/* Authorize a LISTEN, and return the statement to execute for it. */
+static PlannedStmt *
+prepare_listen(Listening *which, PlannedStmt *pstmt, const char *query)
+{
+	check_not_truncated(which->channel, pstmt, query);
+	if (which->shape == CHANNEL_PLAIN && !listen_rights_include_api(which))
+	{
+		switch_to_twin(which);
+		pstmt = copyObject(pstmt);
+		((ListenStmt *) pstmt->utilityStmt)->conditionname = pstrdup(which->channel);
+	}
+	check_listen(which);
+	if (which->shape == CHANNEL_PLAIN_SQL)
+		rename_notifications_of_twins();
+	return pstmt;
+}
+
+/* To the client the twins are one channel, so a statement about one ends the other. */
+static void
+unlisten_twin(ListenAction action)
+{
+	if (action.which.shape != CHANNEL_PLAIN && action.which.shape != CHANNEL_PLAIN_SQL)
+		return;
+	switch_to_twin(&action.which);
+	action.listen = false;
+	Async_Unlisten(action.which.channel);
+	add_action(&action);
 }
 
 static void
@@ -340,13 +431,13 @@ process_utility(PlannedStmt *pstmt, const char *queryString, bool readOnlyTree,
 	bool		has_action = read_action(pstmt->utilityStmt, &action);
 
 	if (has_action && action.listen)
-	{
-		check_not_truncated(action.which.channel, pstmt, queryString);
-		check_listen(&action.which);
-	}
+		pstmt = prepare_listen(&action.which, pstmt, queryString);
 	prev_ProcessUtility(pstmt, queryString, readOnlyTree, context, params, queryEnv, dest, qc);
 	if (has_action)				/* and has not failed */
+	{
 		add_action(&action);
+		unlisten_twin(action);
+	}
 }
 
 void

@@ -35,6 +35,7 @@ typedef struct ListenersShared
 	pg_atomic_uint64 since;
 
 	pg_atomic_uint32 counters[N_COUNTERS];
+	pg_atomic_uint32 shapes[CHANNEL_SHAPES];
 
 	/* changed under sessions_lock */
 	pg_atomic_uint64 changes;
@@ -75,14 +76,7 @@ counter_of(const char *channel)
 bool
 listeners_is_channel(const char *channel)
 {
-	char		behind;
-
-	if (strncmp(channel, LISTENERS_PREFIX, strlen(LISTENERS_PREFIX)) != 0)
-		return false;
-	behind = channel[strlen(LISTENERS_PREFIX)];
-	if (behind != '\0' && behind != '.' && behind != '/')
-		return false;
-	return settings_in_store_database();
+	return channel_is_reserved(channel) && settings_in_store_database();
 }
 
 void
@@ -93,15 +87,14 @@ listeners_add(const List *channels, bool up)
 
 	foreach(lc, channels)
 	{
-		const char *channel = ((Listening *) lfirst(lc))->channel;
+		const Listening *which = lfirst(lc);
 
-		if (!listeners_is_channel(channel))
+		if (!listeners_is_channel(which->channel))
 			continue;
+		Assert(which->shape >= 0 && which->shape < CHANNEL_SHAPES);
 		n++;
-		if (up)
-			pg_atomic_fetch_add_u32(counter_of(channel), 1);
-		else
-			pg_atomic_fetch_sub_u32(counter_of(channel), 1);
+		pg_atomic_fetch_add_u32(counter_of(which->channel), up ? 1 : -1);
+		pg_atomic_fetch_add_u32(&shared->shapes[which->shape], up ? 1 : -1);
 	}
 	if (n == 0)
 		return;
@@ -149,6 +142,19 @@ bool
 listeners_has(const char *channel)
 {
 	return pg_atomic_read_u32(counter_of(channel)) > 0;
+}
+
+uint64
+listeners_shapes(void)
+{
+	uint64		shapes = 0;
+
+	for (int shape = 0; shape < CHANNEL_SHAPES; shape++)
+	{
+		if (pg_atomic_read_u32(&shared->shapes[shape]) > 0)
+			shapes |= UINT64CONST(1) << shape;
+	}
+	return shapes;
 }
 
 int *

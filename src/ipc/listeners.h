@@ -19,6 +19,7 @@
 
 #include "common/shared_memory.h"
 #include "nodes/pg_list.h"
+#include "resource/channel.h"
 
 /* Channels of the store that one session can listen to. */
 #define LISTENERS_MAX_CHANNELS	64
@@ -28,6 +29,7 @@ typedef struct Listening
 {
 	Oid			login;			/* the user of the session, */
 	Oid			role;			/* and the role that it had taken */
+	int			shape;			/* by channel_parse(), if it is a channel of the store */
 	char		channel[NAMEDATALEN];	/* filled up with zeros */
 } Listening;
 
@@ -38,9 +40,6 @@ typedef struct ListeningSession
 	int			n_channels;		/* those of the store */
 	Listening	channels[LISTENERS_MAX_CHANNELS];
 } ListeningSession;
-
-/* All channels of the store begin with this, followed by nothing, "." or "/". */
-#define LISTENERS_PREFIX "store"
 
 extern const SharedMemory listeners_memory;
 
@@ -70,6 +69,9 @@ extern uint64 listeners_since(void);
  * share a counter, so "yes" may be wrong; "no" is not.
  */
 extern bool listeners_has(const char *channel);
+
+/* Return a bit for each shape (channel.h) of which a channel is listened to. */
+extern uint64 listeners_shapes(void);
 
 /*
  * Return the sessions that listen to anything in any database: their process

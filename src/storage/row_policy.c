@@ -20,12 +20,13 @@
 #include "catalog/pg_policy.h"
 #include "catalog/pg_proc.h"
 #include "commands/extension.h"
+#include "common/bytes.h"
 #include "common/compat.h"
 #include "miscadmin.h"
+#include "nodes/makefuncs.h"
 #include "nodes/nodeFuncs.h"
 #include "optimizer/optimizer.h"
 #include "rewrite/rowsecurity.h"
-#include "storage/key_store.h"
 #include "utils/acl.h"
 #include "utils/array.h"
 #include "utils/builtins.h"
@@ -48,6 +49,7 @@ typedef struct Facts
 	int			n;
 	Known		known[5];
 	bool		is_no_secret;	/* of the kind, if that is not known */
+	const char *origin;			/* of rows with a column "key", if known */
 	bool		lasting;		/* the answer has to hold until a catalog changes */
 } Facts;
 
@@ -143,76 +145,166 @@ may_change(Node *condition, void *context)
 		expression_tree_walker(condition, may_change, context);
 }
 
-static bool
-is_true(Expr *condition, EState *estate, TupleTableSlot *slot, const Bitmapset *columns)
+/* A condition that compares a column with a constant. */
+typedef struct Comparison
 {
-	ExprContext *context = GetPerTupleExprContext(estate);
+	const char *column;
+	Oid			function;
+	Datum		constant;
+} Comparison;
+
+static const char *
+column_name(Relation rel, const Expr *expression)
+{
+	const Var  *column = (const Var *) expression;
+
+	if (!IsA(expression, Var) || column->varattno <= 0)
+		return "";
+	return NameStr(TupleDescAttr(RelationGetDescr(rel), column->varattno - 1)->attname);
+}
+
+static bool
+read_comparison(Relation rel, const Expr *condition, Comparison *comparison)
+{
+	const OpExpr *operation = (const OpExpr *) condition;
+	const Const *constant;
+
+	if (!IsA(condition, OpExpr) || list_length(operation->args) != 2)
+		return false;
+	constant = lsecond(operation->args);
+	if (!IsA(constant, Const) || constant->constisnull ||
+		(OidIsValid(operation->inputcollid) &&
+		 !get_collation_isdeterministic(operation->inputcollid)))
+		return false;
+	comparison->column = column_name(rel, linitial(operation->args));
+	comparison->function = get_opcode(operation->opno);
+	comparison->constant = constant->constvalue;
+	return true;
+}
+
+/* Decide "kind <> 'Secret'" or "kind = 'Secret'" for all kinds but Secrets. */
+static Access
+compare_other_kinds(const Comparison *comparison)
+{
+	if ((comparison->function != F_TEXTNE && comparison->function != F_TEXTEQ) ||
+		strcmp(TextDatumGetCString(comparison->constant), SECRET_KIND) != 0)
+		return ACCESS_SOME;
+	return comparison->function == F_TEXTNE ? ACCESS_ALL : ACCESS_NONE;
+}
+
+/* Decide a bound of store.grant_keys() for the objects of an origin, which are in ORIGIN/. */
+static Access
+compare_keys(const Comparison *comparison, const char *origin)
+{
+	bool		is_low = comparison->function == F_BYTEAGE;
+	Bytes		bound;
+
+	if (!is_low && comparison->function != F_BYTEALT)
+		return ACCESS_SOME;
+	bound = bytes_from_datum(comparison->constant);
+	if (bytes_compare(bound, bytes_from_string(psprintf("%s/", origin))) <= 0)
+		return is_low ? ACCESS_ALL : ACCESS_NONE;
+	if (bytes_compare(bound, bytes_from_string(psprintf("%s%c", origin, '/' + 1))) >= 0)
+		return is_low ? ACCESS_NONE : ACCESS_ALL;
+	return ACCESS_SOME;
+}
+
+/* The rows of a table that have some facts in common. */
+typedef struct Rows
+{
+	Relation	rel;
+	const Facts *facts;
+	EState	   *estate;
+	TupleTableSlot *slot;
+	Bitmapset  *columns;		/* those of the slot that are known */
+} Rows;
+
+/* Tell for how many of the rows a condition without subqueries is true. */
+static Access
+decide(const Rows *rows, Expr *condition)
+{
+	ExprContext *context = GetPerTupleExprContext(rows->estate);
+	const Facts *facts = rows->facts;
 	Bitmapset  *used = NULL;
+	Comparison	comparison;
 	Datum		value;
 	bool		isnull;
 
 	pull_varattnos((Node *) condition, 1, &used);
-	if (!bms_is_subset(used, columns))
-		return false;
-	context->ecxt_scantuple = slot;
-	value = ExecEvalExprSwitchContext(ExecPrepareExpr(copyObject(condition), estate),
-									  context, &isnull);
-	return !isnull && DatumGetBool(value);
-}
+	if (bms_is_subset(used, rows->columns) &&
+		!(facts->lasting && may_change((Node *) condition, NULL)))
+	{
+		context->ecxt_scantuple = rows->slot;
+		value = ExecEvalExprSwitchContext(ExecPrepareExpr(copyObject(condition), rows->estate),
+										  context, &isnull);
+		return !isnull && DatumGetBool(value) ? ACCESS_ALL : ACCESS_NONE;
+	}
 
-/* Tell whether a condition is that of a grant without a kind: kind <> 'Secret'. */
-static bool
-admits_all_but_secrets(Relation rel, Expr *condition)
-{
-	OpExpr	   *comparison = (OpExpr *) condition;
-	Var		   *column;
-	Const	   *constant;
+	/* Only the questions about a scope distinguish "some" from "none". */
+	if (facts->lasting && is_andclause(condition))
+	{
+		Access		result = ACCESS_ALL;
+		ListCell   *lc;
 
-	if (!IsA(condition, OpExpr) || get_opcode(comparison->opno) != F_TEXTNE)
-		return false;
-	column = linitial(comparison->args);
-	constant = lsecond(comparison->args);
-	return IsA(column, Var) && IsA(constant, Const) && !constant->constisnull &&
-		column->varattno == get_attnum(RelationGetRelid(rel), "kind") &&
-		strcmp(TextDatumGetCString(constant->constvalue), "Secret") == 0;
+		foreach(lc, ((BoolExpr *) condition)->args)
+		{
+			Access		part = decide(rows, lfirst(lc));
+
+			if (part == ACCESS_NONE)
+				return part;
+			result = Min(result, part);
+		}
+		return result;
+	}
+	if (!read_comparison(rows->rel, condition, &comparison))
+		return ACCESS_SOME;
+	if (facts->is_no_secret && strcmp(comparison.column, "kind") == 0)
+		return compare_other_kinds(&comparison);
+	if (facts->origin != NULL && strcmp(comparison.column, "key") == 0)
+		return compare_keys(&comparison, facts->origin);
+	return ACCESS_SOME;
 }
 
 /*
- * Tell whether the policies for a command (a pg_policy.polcmd) admit a row of which these
- * facts are known.  new_row: as it will be, not as it is.
+ * Tell how many of the rows with these facts the policies for a command (a pg_policy.polcmd)
+ * admit.  new_row: as they will be, not as they are.
  */
-static bool
-admit(Relation rel, char command, bool new_row, const Facts *facts)
+static Access
+admitted(Relation rel, char command, bool new_row, const Facts *facts)
 {
-	EState	   *estate = CreateExecutorState();
-	Bitmapset  *columns;
-	TupleTableSlot *slot = row_of_facts(rel, facts, &columns);
-	bool		permitted = false;
-	bool		refused = false;
+	Rows		rows = {.rel = rel, .facts = facts, .estate = CreateExecutorState()};
+	Access		permitted = ACCESS_NONE;
+	Access		limit = ACCESS_ALL;
 	ListCell   *lc;
 
+	rows.slot = row_of_facts(rel, facts, &rows.columns);
 	foreach(lc, rel->rd_rsdesc ? rel->rd_rsdesc->policies : NIL)
 	{
 		RowSecurityPolicy *policy = lfirst(lc);
 		Expr	   *condition = policy->qual;
-		bool		admits;
+		Access		access;
 
-		if (!policy_is_for(policy, command, GetUserId()))
-			continue;
 		if (new_row && policy->with_check_qual != NULL)
 			condition = policy->with_check_qual;
-		admits = condition == NULL ||
-			(facts->is_no_secret && admits_all_but_secrets(rel, condition)) ||
-			(!policy->hassublinks && !(facts->lasting && may_change((Node *) condition, NULL)) &&
-			 is_true(condition, estate, slot, columns));
+
+		/* PostgreSQL ignores a policy without a condition, even a permissive one. */
+		if (condition == NULL || !policy_is_for(policy, command, GetUserId()))
+			continue;
+		access = policy->hassublinks ? ACCESS_SOME : decide(&rows, condition);
 		if (policy->permissive)
-			permitted = permitted || admits;
+			permitted = Max(permitted, access);
 		else
-			refused = refused || !admits;
+			limit = Min(limit, access);
 	}
-	ExecDropSingleTupleTableSlot(slot);
-	FreeExecutorState(estate);
-	return permitted && !refused;
+	ExecDropSingleTupleTableSlot(rows.slot);
+	FreeExecutorState(rows.estate);
+	return Min(permitted, limit);
+}
+
+static bool
+admit(Relation rel, char command, bool new_row, const Facts *facts)
+{
+	return admitted(rel, command, new_row, facts) == ACCESS_ALL;
 }
 
 typedef enum Table
@@ -220,6 +312,7 @@ typedef enum Table
 	TABLE_RESOURCES,
 	TABLE_EVENTS,
 	TABLE_EVENTS_ALL,
+	TABLE_KEYS,
 	TABLE_KEY_EVENTS,
 	TABLE_STATE
 } Table;
@@ -229,6 +322,7 @@ static Oid	tables[] = {
 	[TABLE_RESOURCES] = InvalidOid,
 	[TABLE_EVENTS] = InvalidOid,
 	[TABLE_EVENTS_ALL] = InvalidOid,
+	[TABLE_KEYS] = InvalidOid,
 	[TABLE_KEY_EVENTS] = InvalidOid,
 	[TABLE_STATE] = InvalidOid
 };
@@ -240,6 +334,7 @@ find_table(Table table)
 		[TABLE_RESOURCES] = "resources",
 		[TABLE_EVENTS] = "events",
 		[TABLE_EVENTS_ALL] = "events_all",
+		[TABLE_KEYS] = "keys",
 		[TABLE_KEY_EVENTS] = "key_events",
 		[TABLE_STATE] = "raft_state"
 	};
@@ -327,20 +422,31 @@ is_unrestricted(void)
 	return true;
 }
 
+static Access
+selectable(Oid table, const Facts *facts)
+{
+	Relation	rel;
+	Access		limit = ACCESS_ALL;
+	Access		access;
+
+	if (pg_class_aclcheck(table, GetUserId(), ACL_SELECT) != ACLCHECK_OK)
+	{
+		if (pg_attribute_aclcheck_all(table, GetUserId(), ACL_SELECT, ACLMASK_ANY) != ACLCHECK_OK)
+			return ACCESS_NONE;
+		limit = ACCESS_SOME;
+	}
+	if (!is_restricted(table))
+		return limit;
+	rel = table_open(table, AccessShareLock);
+	access = admitted(rel, ACL_SELECT_CHR, false, facts);
+	table_close(rel, AccessShareLock);
+	return Min(access, limit);
+}
+
 static bool
 may_select(Oid table, const Facts *facts)
 {
-	Relation	rel;
-	bool		result;
-
-	if (pg_class_aclcheck(table, GetUserId(), ACL_SELECT) != ACLCHECK_OK)
-		return false;
-	if (!is_restricted(table))
-		return true;
-	rel = table_open(table, AccessShareLock);
-	result = admit(rel, ACL_SELECT_CHR, false, facts);
-	table_close(rel, AccessShareLock);
-	return result;
+	return selectable(table, facts) == ACCESS_ALL;
 }
 
 static bool
@@ -523,32 +629,123 @@ policy_check_superuser(const char *function)
 				 errdetail("Only superusers can add and recover nodes.")));
 }
 
-/* Tell whether the current role may read all events of a kind; NULL: of all, Secrets, too. */
-static bool
-may_read_events(Oid table, const char *kind, const char *namespace)
+/* Return the access to two sets together. */
+static Access
+of_both(Access a, Access b)
 {
-	Facts		facts = {.lasting = true};
-	Facts		others;
-
-	if (namespace != NULL)
-		add_fact(&facts, "namespace", namespace);
-	others = facts;
-	others.is_no_secret = true;
-	add_fact(&facts, "kind", kind ? kind : "Secret");
-	return may_select(table, &facts) && (kind != NULL || may_select(table, &others));
+	return a == b ? a : ACCESS_SOME;
 }
 
-bool
-policy_may_hear(const char *kind, const char *namespace)
+/* Tell how much of a scope the current role can read in one table. */
+static Access
+access_in_table(Table name, const Scope *scope)
 {
-	Oid			table = find_table(TABLE_EVENTS);
+	Oid			table = find_table(name);
+	Facts		facts = {.origin = scope->origin, .lasting = true};
+	Facts		others;
 
-	if (!OidIsValid(table) || !OidIsValid(get_extension_oid("store", true)))
-		return superuser();
-	return store_may_use_schema(get_rel_namespace(table), GetUserId()) &&
-		may_read_events(table, kind, namespace) &&
-		(!key_store_has_objects() ||
-		 may_read_events(find_table(TABLE_KEY_EVENTS), kind, namespace));
+	if (!OidIsValid(table) || !store_may_use_schema(get_rel_namespace(table), GetUserId()))
+		return ACCESS_NONE;
+	if (scope->origin != NULL)
+		add_fact(&facts, "origin", scope->origin);
+	if (scope->api_group != NULL)
+		add_fact(&facts, "api_group", scope->api_group);
+	if (scope->namespace != NULL)
+		add_fact(&facts, "namespace", scope->namespace[0] != '\0' ? scope->namespace : NULL);
+	others = facts;
+	others.is_no_secret = true;
+	add_fact(&facts, "kind", scope->kind ? scope->kind : SECRET_KIND);
+	if (scope->kind != NULL)
+		return selectable(table, &facts);
+	if (scope->with_secrets)
+		return of_both(selectable(table, &facts), selectable(table, &others));
+	return selectable(table, &others);
+}
+
+static Access
+access_in_tables(Table of_sql, Table of_api, const Scope *scope)
+{
+	Assert(scope->origin == NULL || scope->sources == SOURCE_API);
+	if (scope->sources == SOURCE_ALL)
+		return of_both(access_in_table(of_sql, scope), access_in_table(of_api, scope));
+	return access_in_table(scope->sources == SOURCE_SQL ? of_sql : of_api, scope);
+}
+
+Access
+policy_event_access(const Scope *scope)
+{
+	if (!OidIsValid(find_table(TABLE_EVENTS)) || !OidIsValid(get_extension_oid("store", true)))
+		return superuser() ? ACCESS_ALL : ACCESS_NONE;
+	return access_in_tables(TABLE_EVENTS, TABLE_KEY_EVENTS, scope);
+}
+
+Access
+policy_read_access(const Scope *scope)
+{
+	return of_both(access_in_tables(TABLE_RESOURCES, TABLE_KEYS, scope),
+				   policy_event_access(scope));
+}
+
+/* Narrow a scope by a term of a policy, if store.grant_read() can make such a term. */
+static void
+narrow_scope(Scope *scope, Relation rel, const Expr *term)
+{
+	const NullTest *test = (const NullTest *) term;
+	Comparison	comparison;
+	const char *value;
+
+	if (IsA(term, NullTest) && test->nulltesttype == IS_NULL &&
+		strcmp(column_name(rel, test->arg), "namespace") == 0)
+		scope->namespace = "";
+	if (!read_comparison(rel, term, &comparison) || comparison.function != F_TEXTEQ)
+		return;
+	value = TextDatumGetCString(comparison.constant);
+	if (strcmp(comparison.column, "origin") == 0)
+		scope->origin = value;
+	else if (strcmp(comparison.column, "api_group") == 0)
+		scope->api_group = value;
+	else if (strcmp(comparison.column, "kind") == 0)
+		scope->kind = value;
+	else if (strcmp(comparison.column, "namespace") == 0)
+		scope->namespace = value;
+}
+
+static List *
+add_named_scopes(List *scopes, Oid table, Sources source)
+{
+	Relation	rel;
+	ListCell   *lc;
+
+	if (!OidIsValid(table))
+		return scopes;
+	rel = table_open(table, AccessShareLock);
+	foreach(lc, rel->rd_rsdesc ? rel->rd_rsdesc->policies : NIL)
+	{
+		RowSecurityPolicy *policy = lfirst(lc);
+		Scope	   *scope;
+		ListCell   *term;
+
+		if (!policy_is_for(policy, ACL_SELECT_CHR, GetUserId()))
+			continue;
+		scope = palloc0(sizeof(Scope));
+		scope->sources = source;
+		foreach(term, make_ands_implicit(policy->qual))
+			narrow_scope(scope, rel, lfirst(term));
+		scopes = lappend(scopes, scope);
+	}
+	table_close(rel, AccessShareLock);
+	return scopes;
+}
+
+List *
+policy_named_scopes(void)
+{
+	List	   *scopes = NIL;
+
+	if (!OidIsValid(get_extension_oid("store", true)))
+		return NIL;
+	scopes = add_named_scopes(scopes, find_table(TABLE_EVENTS), SOURCE_SQL);
+	return add_named_scopes(scopes, find_table(TABLE_KEY_EVENTS), SOURCE_API);
 }
 
 uint64

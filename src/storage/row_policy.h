@@ -20,7 +20,16 @@
 
 #include "common/store.h"
 #include "protocol/command.h"
+#include "resource/scope.h"
 #include "rewrite/rowsecurity.h"
+
+/* How much of a set is readable, in rising order.  "None" and "all" are certain. */
+typedef enum Access
+{
+	ACCESS_NONE,
+	ACCESS_SOME,				/* or the policies cannot be decided without the rows */
+	ACCESS_ALL
+} Access;
 
 /* Tell whether a policy holds for a role and a command (a pg_policy.polcmd). */
 extern bool policy_is_for(const RowSecurityPolicy *policy, char command, Oid role);
@@ -52,13 +61,21 @@ extern void policy_check_admin(const char *function);
 extern void policy_check_superuser(const char *function);
 
 /*
- * Tell whether this role may read every event of this kind and namespace (NULL: any).  Those
- * of API servers count as soon as one has stored an object.  Where there is no store,
- * superusers may.  The answer holds until policy_catalog_changes() counts another change: so a
- * policy that calls a function which is not immutable cannot be asked, either.
+ * Tell how many of the possible events of a scope this role may read.  Where there is no store,
+ * superusers may read all.  The answer holds until policy_catalog_changes() counts another
+ * change, so a policy that calls a function which is not immutable cannot be decided.
  */
-extern bool policy_may_hear(const char *kind, const char *namespace);
+extern Access policy_event_access(const Scope *scope);
 extern uint64 policy_catalog_changes(void);
+
+/* The same for the objects and their events together. */
+extern Access policy_read_access(const Scope *scope);
+
+/*
+ * Return the scopes that this role's policies on events mention, as a list of Scope.  They
+ * are candidates for policy_event_access(), and imply no access by themselves.
+ */
+extern List *policy_named_scopes(void);
 
 /* Tell whether this role may read store.events_all, that is, every past state. */
 extern bool policy_may_read_all_events(void);

@@ -29,59 +29,175 @@
 #include "utils/resowner.h"
 #include "utils/snapmgr.h"
 
+typedef struct Caller
+{
+	Oid			user;
+	int			context;
+} Caller;
+
 /*
  * Ask the policies as the role, whose functions run with its rights and cannot
  * get back to ours.
  */
-static bool
-may_hear_as(Oid role, const char *kind, const char *namespace)
+static Caller
+become(Oid role)
 {
-	Oid			user;
-	int			context;
-	bool		result;
+	Caller		caller;
 
-	GetUserIdAndSecContext(&user, &context);
-	SetUserIdAndSecContext(role, context | SECURITY_LOCAL_USERID_CHANGE |
+	GetUserIdAndSecContext(&caller.user, &caller.context);
+	SetUserIdAndSecContext(role, caller.context | SECURITY_LOCAL_USERID_CHANGE |
 						   SECURITY_RESTRICTED_OPERATION);
 	PushActiveSnapshot(GetTransactionSnapshot());
-	result = policy_may_hear(kind, namespace);
+	return caller;
+}
+
+static void
+return_to(Caller caller)
+{
 	PopActiveSnapshot();
-	SetUserIdAndSecContext(user, context);
-	return result;
+	SetUserIdAndSecContext(caller.user, caller.context);
 }
 
 /* Tell whether a role may read all events of a channel. */
 static bool
 may_listen(const Listening *which)
 {
-	char	   *kind = pstrdup(which->channel + strlen(LISTENERS_PREFIX));
-	char	   *namespace = NULL;
-	char	   *suffix;
+	Caller		caller;
+	List	   *granted;
+	Scope		scope;
+	Access		access;
 
-	suffix = strchr(kind, '/');
-	if (suffix != NULL)
-		*suffix = '\0';
-	if (kind[0] == '.')
+	if (!member_can_set_role(which->login, which->role))
+		return false;
+	caller = become(which->role);
+	granted = which->shape < CHANNEL_SCOPED_SHAPES ? policy_named_scopes() : NIL;
+	(void) channel_parse(which->channel, granted, &scope);
+	access = policy_event_access(&scope);
+
+	/* Losing access to API servers' objects does not matter while there are none. */
+	if (access == ACCESS_SOME && which->shape == CHANNEL_PLAIN && !key_store_has_objects())
 	{
-		kind++;
-		namespace = strchr(kind, '.');
-		if (namespace != NULL)
-			*namespace++ = '\0';
+		scope.sources = SOURCE_SQL;
+		access = policy_event_access(&scope);
 	}
-	return member_can_set_role(which->login, which->role) &&
-		may_hear_as(which->role, kind[0] != '\0' ? kind : NULL, namespace);
+	return_to(caller);
+	return access == ACCESS_ALL;
+}
+
+bool
+listen_rights_include_api(const Listening *which)
+{
+	Caller		caller = become(which->role);
+	Scope		scope;
+	Access		access;
+
+	Assert(which->shape == CHANNEL_PLAIN);
+	(void) channel_parse(which->channel, NIL, &scope);
+	scope.sources = SOURCE_API;
+	access = policy_event_access(&scope);
+	scope.sources = SOURCE_SQL;
+	if (access == ACCESS_SOME && policy_event_access(&scope) == ACCESS_ALL)
+		ereport(NOTICE,
+				(errmsg("channel \"%s\" will deliver only SQL resources to this session",
+						which->channel),
+				 errdetail("Role \"%s\" may read only some of its events from API servers.",
+						   GetUserNameFromId(which->role, false)),
+				 errhint("For those, also listen to store.channel() of the grant's arguments.")));
+	return_to(caller);
+	return access == ACCESS_ALL;
+}
+
+/* Restrict a field to what a second one allows; false if they exclude each other. */
+static bool
+intersect_field(const char **field, const char *other)
+{
+	if (*field == NULL)
+		*field = other;
+	return other == NULL || strcmp(*field, other) == 0;
+}
+
+/* Restrict a granted scope to what was asked for; false if nothing is left. */
+static bool
+intersect(Scope *scope, const Scope *wanted)
+{
+	return (scope->sources & wanted->sources) != 0 &&
+		intersect_field(&scope->origin, wanted->origin) &&
+		intersect_field(&scope->api_group, wanted->api_group) &&
+		intersect_field(&scope->kind, wanted->kind) &&
+		intersect_field(&scope->namespace, wanted->namespace);
+}
+
+/* Find a readable part of a scope among the current role's grants, in all origins if possible. */
+static bool
+find_readable(const List *granted, const Scope *wanted, Scope *found)
+{
+	ListCell   *lc;
+
+	foreach(lc, granted)
+	{
+		Scope		wider;
+
+		*found = *(Scope *) lfirst(lc);
+		if (!intersect(found, wanted) || policy_event_access(found) != ACCESS_ALL)
+			continue;
+		wider = *found;
+		wider.sources = wanted->sources;
+		if (wider.origin == NULL && policy_event_access(&wider) == ACCESS_ALL)
+			*found = wider;
+		return true;
+	}
+	return false;
+}
+
+/* Name a channel that the role may use instead, a related one if possible; NULL if none. */
+static char *
+suggest_channel(const Listening *which)
+{
+	const Scope everything = {.sources = SOURCE_ALL};
+	const char *suffix = strrchr(which->channel, '/');
+	Caller		caller;
+	List	   *granted;
+	Scope		wanted;
+	Scope		found;
+	bool		has_one;
+	char		name[NAMEDATALEN];
+
+	if (!member_can_set_role(which->login, which->role))
+		return NULL;
+	caller = become(which->role);
+	granted = policy_named_scopes();
+	(void) channel_parse(which->channel, granted, &wanted);
+	if (which->shape == CHANNEL_PLAIN_SQL)
+		wanted.sources = SOURCE_ALL;
+	has_one = find_readable(granted, &wanted, &found) ||
+		find_readable(granted, &everything, &found);
+	return_to(caller);
+	if (!has_one)
+		return NULL;
+	channel_name(&found, name);
+	if (suffix != NULL && strcmp(suffix, CHANNEL_KEY_SUFFIX) == 0)
+		strlcat(name, suffix, sizeof(name));
+	return pstrdup(name);
 }
 
 void
 listen_rights_check(const Listening *which)
 {
-	if (!may_listen(which))
-		ereport(ERROR,
-				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
-				 errmsg("permission denied to listen to channel \"%s\"", which->channel),
-				 errdetail("Role \"%s\" may not read all events on this channel.",
-						   GetUserNameFromId(which->role, false)),
-				 errhint("Use store.watch(), which returns what the role may read.")));
+	const char *suggestion;
+
+	if (may_listen(which))
+		return;
+	suggestion = suggest_channel(which);
+	ereport(ERROR,
+			(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+			 errmsg("permission denied to listen to channel \"" CHANNEL_PREFIX "%s\"",
+					which->channel + CHANNEL_PREFIX_LENGTH),
+			 errdetail("Role \"%s\" may not read all events on this channel.",
+					   GetUserNameFromId(which->role, false)),
+			 suggestion != NULL ?
+			 errhint("The role may listen to \"%s\". store.channel() returns the channel of each grant.",
+					 suggestion) :
+			 errhint("Use store.watch(), which returns what the role may read.")));
 }
 
 /* Do the same for another session, where a policy that fails must not end the worker. */

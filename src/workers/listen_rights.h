@@ -10,6 +10,9 @@
 
 #include "ipc/listeners.h"
 
+/* Tell whether the session may read the API servers' events on a plain channel. */
+extern bool listen_rights_include_api(const Listening *which);
+
 /* Raise an ERROR unless the session may listen so to this channel of the store. */
 extern void listen_rights_check(const Listening *which);
 

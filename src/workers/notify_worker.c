@@ -5,13 +5,9 @@
  *
  * It follows the apply worker through store.events, and through store.object_events
  * once an API server has stored objects here, and publishes each event on those of its
- * channels that sessions listen to (listeners.h):
+ * channels (channel.h) that sessions listen to (listeners.h).
  *
- *		store, store.KIND, store.KIND.NAMESPACE
- *		store/key, store.KIND/key, store.KIND.NAMESPACE/key
- *
- * The second three leave the object out, for who wants to know what changed and
- * no more.  While no session listens it sleeps, and when one does it begins
+ * While no session listens it sleeps, and when one does it begins
  * where that one began.  It is a process of its own because NOTIFY can be held
  * up by things that must not hold up the state machine: its instance-wide lock,
  * and a queue that one idle listener keeps full (notify_queue.h).
@@ -76,18 +72,29 @@
 /* So many channels may be remembered before those without listeners are forgotten. */
 #define MIN_CHANNELS	1024
 
-#define KEY_SUFFIX "/key"
+#define SHAPE_BIT(shape)	(UINT64CONST(1) << (shape))
 
 /* The newest event of a channel that has listeners. */
 typedef struct ChannelEntry
 {
 	char		name[NAMEDATALEN];	/* hash key; without suffix */
+	int			shape;
 	uint64		previous;
 } ChannelEntry;
+
+/* The event that is being published. */
+typedef struct Event
+{
+	HeapTuple	row;
+	TupleDesc	desc;
+	uint64		index;
+	Scope		scope;			/* the narrowest one that includes it */
+} Event;
 
 static struct
 {
 	uint64		notified;		/* done up to this index, which had an event */
+	uint64		shapes;			/* listeners_shapes() for this batch */
 	HTAB	   *channels;
 	long		max_channels;	/* entries before some are forgotten */
 	bool		with_keys;		/* do the plans look for objects of API servers? */
@@ -102,9 +109,36 @@ static struct
 	uint64		n_bytes;		/* and the bytes of their payloads */
 }			worker;
 
+/*
+ * Like store.object_events.  But if a key is overwritten with another object, the event has the
+ * identity of the old one, whose readers may not see the new one.  Row-level security hides it
+ * from them in the view; here the joins have to.
+ */
+#define SAME_OBJECT(other) \
+	other ".origin = e.origin AND " other ".api_group = e.api_group AND " other ".kind = e.kind" \
+	" AND " other ".namespace IS NOT DISTINCT FROM e.namespace AND " other ".name = e.name"
+#define EVENTS_OF_SQL \
+	"SELECT resource_version, type, api_group, version, kind, namespace, name, object, ordinal," \
+	" NULL::text COLLATE \"C\" AS origin FROM store.events"
+#define EVENTS_OF_KEYS \
+	"SELECT e.revision, CASE WHEN e.deleted THEN 'DELETED' WHEN e.previous_value IS NULL" \
+	" THEN 'ADDED' ELSE 'MODIFIED' END COLLATE \"C\"," \
+	" e.api_group, e.kind_version, e.kind, e.namespace, e.name," \
+	" store.decode(CASE WHEN e.deleted THEN e.previous_value" \
+	" WHEN " SAME_OBJECT("k") " THEN k.value WHEN " SAME_OBJECT("n") " THEN n.previous_value END," \
+	" e.revision, e.api_group, e.kind_version, e.kind, e.namespace, e.name), e.ordinal, e.origin" \
+	" FROM store.key_events AS e" \
+	" LEFT JOIN store.keys AS k ON k.key = e.key AND k.mod_revision = e.revision" \
+	" LEFT JOIN LATERAL (SELECT * FROM store.key_events AS next" \
+	" WHERE next.key = e.key AND next.revision > e.revision ORDER BY next.revision LIMIT 1) AS n" \
+	" ON k.key IS NULL AND NOT e.deleted WHERE e.kind IS NOT NULL"
+
+/* The origin of a SQL resource is null in these. */
+#define SQL_EVENTS	"(" EVENTS_OF_SQL ") AS event"
+#define ALL_EVENTS	"(" EVENTS_OF_SQL " UNION ALL " EVENTS_OF_KEYS ") AS event"
+
 #define EVENTS_QUERY(events) \
-	"SELECT resource_version, type, api_group, version, kind, namespace, name, object," \
-	" ordinal FROM " events " WHERE resource_version > $1 AND resource_version <=" \
+	"SELECT * FROM " events " WHERE resource_version > $1 AND resource_version <=" \
 	" (SELECT max(resource_version) FROM" \
 	" (SELECT resource_version FROM " events \
 	" WHERE resource_version > $1 AND resource_version <= $2" \
@@ -112,27 +146,30 @@ static struct
 	" ORDER BY resource_version, ordinal"
 #define PREVIOUS_QUERY(events) \
 	"SELECT resource_version FROM " events \
-	" WHERE ($1 = ('store.' || kind)" \
-	" OR $1 = ('store.' || kind || '.' || namespace))" \
-	" AND resource_version > $2 AND resource_version <= $3" \
+	" WHERE resource_version > $1 AND resource_version <= $2" \
+	" AND CASE WHEN origin IS NULL THEN $3 ELSE $4 END AND coalesce(origin = $6, true)" \
+	" AND coalesce(api_group = $7, true) AND coalesce(kind = $8, $5 OR kind <> 'Secret')" \
+	" AND coalesce(coalesce(namespace, '') = $9, true)" \
 	" ORDER BY resource_version DESC LIMIT 1"
 
 static void
 prepare_plans(void)
 {
 	Oid			range_types[] = {INT8OID, INT8OID, INT4OID};
-	Oid			channel_types[] = {NAMEOID, INT8OID, INT8OID};
+	Oid			scope_types[] = {
+		INT8OID, INT8OID, BOOLOID, BOOLOID, BOOLOID, TEXTOID, TEXTOID, TEXTOID, TEXTOID
+	};
 	bool		with_keys = key_store_has_objects();
 
 	if (worker.events_plan != NULL && worker.with_keys == with_keys)
 		return;
 	worker.with_keys = with_keys;
-	worker.events_plan = SPI_prepare(with_keys ? EVENTS_QUERY("store.object_events") :
-									 EVENTS_QUERY("store.events"),
+	worker.events_plan = SPI_prepare(with_keys ? EVENTS_QUERY(ALL_EVENTS) :
+									 EVENTS_QUERY(SQL_EVENTS),
 									 lengthof(range_types), range_types);
-	worker.previous_plan = SPI_prepare(with_keys ? PREVIOUS_QUERY("store.object_events") :
-									   PREVIOUS_QUERY("store.events"),
-									   lengthof(channel_types), channel_types);
+	worker.previous_plan = SPI_prepare(with_keys ? PREVIOUS_QUERY(ALL_EVENTS) :
+									   PREVIOUS_QUERY(SQL_EVENTS),
+									   lengthof(scope_types), scope_types);
 	if (worker.events_plan == NULL || worker.previous_plan == NULL ||
 		SPI_keepplan(worker.events_plan) != 0 || SPI_keepplan(worker.previous_plan) != 0)
 		elog(ERROR, "could not prepare the queries of the notify worker");
@@ -189,6 +226,8 @@ format_object(HeapTuple row, TupleDesc desc)
 	if (worker.object_formatted)
 		return;
 	worker.object_formatted = true;
+	if (isnull)
+		return;
 	if (toast_raw_datum_size(value) >= 2 * PAYLOAD_LIMIT)
 		return;
 	object = DatumGetJsonbP(value);
@@ -221,7 +260,7 @@ publish(const char *channel, uint64 previous, const StringInfo object)
  * published under a truncated name, which belongs to another kind or namespace.
  */
 static bool
-channel_name(char *name, const char *base, const char *separator, const char *rest)
+join_name(char *name, const char *base, const char *separator, const char *rest)
 {
 	return snprintf(name, NAMEDATALEN, "%s%s%s", base, separator, rest) < NAMEDATALEN;
 }
@@ -244,7 +283,7 @@ make_room(void)
 	hash_seq_init(&scan, worker.channels);
 	while ((entry = hash_seq_search(&scan)) != NULL)
 	{
-		(void) channel_name(with_key, entry->name, "", KEY_SUFFIX);
+		(void) join_name(with_key, entry->name, "", CHANNEL_KEY_SUFFIX);
 		if (!listeners_has(entry->name) && !listeners_has(with_key))
 			(void) hash_search(worker.channels, entry->name, HASH_REMOVE, NULL);
 	}
@@ -256,21 +295,30 @@ make_room(void)
  * if that is far away or gone; 0: none.
  */
 static uint64
-look_up_previous(const char *channel, uint64 index)
+look_up_previous(const Scope *scope, uint64 index)
 {
-	NameData	name;
 	uint64		floor = pg_atomic_read_u64(&progress->floor);
 	uint64		low = index > LOOK_BACK ? index - LOOK_BACK : 0;
 	uint64		found = 0;
-	Datum		args[3];
+	const char *fields[] = {scope->origin, scope->api_group, scope->kind, scope->namespace};
+	Datum		args[5 + lengthof(fields)] = {
+		Int64GetDatum((int64) low), Int64GetDatum((int64) index - 1),
+		BoolGetDatum((scope->sources & SOURCE_SQL) != 0),
+		BoolGetDatum((scope->sources & SOURCE_API) != 0), BoolGetDatum(scope->with_secrets)
+	};
+	char		nulls[lengthof(args)];
 	bool		isnull;
 
-	namestrcpy(&name, channel);
-	args[0] = NameGetDatum(&name);
-	args[1] = Int64GetDatum((int64) low);
-	args[2] = Int64GetDatum((int64) index - 1);
-	if (SPI_execute_plan(worker.previous_plan, args, NULL, true, 1) != SPI_OK_SELECT)
-		elog(ERROR, "could not read the history of channel \"%s\"", channel);
+	memset(nulls, ' ', sizeof(nulls));
+	for (int i = 0; i < lengthof(fields); i++)
+	{
+		if (fields[i] == NULL)
+			nulls[5 + i] = 'n';
+		else
+			args[5 + i] = CStringGetTextDatum(fields[i]);
+	}
+	if (SPI_execute_plan(worker.previous_plan, args, nulls, true, 1) != SPI_OK_SELECT)
+		elog(ERROR, "could not read the history of a channel");
 	if (SPI_processed == 1)
 		found = (uint64) DatumGetInt64(SPI_getbinval(SPI_tuptable->vals[0],
 													 SPI_tuptable->tupdesc, 1, &isnull));
@@ -283,7 +331,7 @@ look_up_previous(const char *channel, uint64 index)
 }
 
 static ChannelEntry *
-find_channel(const char *channel, uint64 index)
+find_channel(const char *channel, int shape, const Scope *scope, uint64 index)
 {
 	bool		found;
 	ChannelEntry *entry;
@@ -292,21 +340,35 @@ find_channel(const char *channel, uint64 index)
 	entry = hash_search(worker.channels, channel, HASH_ENTER, &found);
 	if (!found)
 	{
-		entry->previous = look_up_previous(channel, index);
+		entry->shape = shape;
+		entry->previous = look_up_previous(scope, index);
 	}
 	return entry;
 }
 
-/* Forget all of them: events that they do not know of were passed over. */
+/* Forget those of these shapes: events that they do not know of are passed over. */
 static void
-forget_channels(void)
+forget_channels(uint64 shapes)
 {
 	HASH_SEQ_STATUS scan;
 	ChannelEntry *entry;
 
 	hash_seq_init(&scan, worker.channels);
 	while ((entry = hash_seq_search(&scan)) != NULL)
-		(void) hash_search(worker.channels, entry->name, HASH_REMOVE, NULL);
+	{
+		if (shapes & SHAPE_BIT(entry->shape))
+			(void) hash_search(worker.channels, entry->name, HASH_REMOVE, NULL);
+	}
+}
+
+static void
+update_shapes(void)
+{
+	uint64		shapes = listeners_shapes();
+
+	if (worker.shapes & ~shapes)
+		forget_channels(~shapes);
+	worker.shapes = shapes;
 }
 
 /* ------------------------------------------------------------------------
@@ -316,15 +378,15 @@ forget_channels(void)
 
 /* Publish an event on a channel, with and without the object, if it has listeners. */
 static void
-publish_on(const char *channel, HeapTuple row, TupleDesc desc, uint64 index)
+publish_on(const char *channel, int shape, const Scope *scope, const Event *event)
 {
-	bool		is_root = (strcmp(channel, LISTENERS_PREFIX) == 0);
+	bool		is_root = (strcmp(channel, CHANNEL_PREFIX) == 0);
 	bool		whole = listeners_has(channel);
 	char		with_key[NAMEDATALEN];
 	bool		key_only;
 	uint64		previous;
 
-	key_only = channel_name(with_key, channel, "", KEY_SUFFIX) && listeners_has(with_key);
+	key_only = join_name(with_key, channel, "", CHANNEL_KEY_SUFFIX) && listeners_has(with_key);
 	if (!whole && !key_only)
 	{
 		if (!is_root)
@@ -333,40 +395,72 @@ publish_on(const char *channel, HeapTuple row, TupleDesc desc, uint64 index)
 	}
 
 	if (worker.key.len == 0)
-		format_event(row, desc, index);
+		format_event(event->row, event->desc, event->index);
 	if (is_root)
 		previous = worker.notified;
 	else
 	{
-		ChannelEntry *entry = find_channel(channel, index);
+		ChannelEntry *entry = find_channel(channel, shape, scope, event->index);
 
 		previous = entry->previous;
-		entry->previous = index;
+		entry->previous = event->index;
 	}
 	if (whole)
 	{
-		format_object(row, desc);
+		format_object(event->row, event->desc);
 		publish(channel, previous, &worker.object);
 	}
 	if (key_only)
 		publish(with_key, previous, NULL);
 }
 
+/* Publish an event on PREFIX, PREFIX.KIND and PREFIX.KIND.NAMESPACE. */
 static void
-publish_event(HeapTuple row, TupleDesc desc, uint64 index)
+publish_on_plain(const char *prefix, int shape, Sources sources, const Event *event)
 {
-	char	   *kind = SPI_getvalue(row, desc, 5);
-	char	   *namespace = SPI_getvalue(row, desc, 6);
+	Scope		scope = {.sources = sources, .with_secrets = true};
 	char		of_kind[NAMEDATALEN];
 	char		of_namespace[NAMEDATALEN];
 
+	if (!(worker.shapes & SHAPE_BIT(shape)) || !(sources & event->scope.sources))
+		return;
+	publish_on(prefix, shape, &scope, event);
+
+	/* An etcd client can store any kind, and "Pod.shop" would name a namespace's channel. */
+	scope.kind = event->scope.kind;
+	if (strpbrk(scope.kind, "./") != NULL || !join_name(of_kind, prefix, ".", scope.kind))
+		return;
+	publish_on(of_kind, shape, &scope, event);
+	scope.namespace = event->scope.namespace;
+	if (scope.namespace[0] != '\0' && join_name(of_namespace, of_kind, ".", scope.namespace))
+		publish_on(of_namespace, shape, &scope, event);
+}
+
+static void
+publish_event(HeapTuple row, TupleDesc desc, uint64 index)
+{
+	const char *namespace = SPI_getvalue(row, desc, 6);
+	Event		event = {row, desc, index};
+
+	event.scope.origin = SPI_getvalue(row, desc, 10);
+	event.scope.sources = event.scope.origin == NULL ? SOURCE_SQL : SOURCE_API;
+	event.scope.api_group = SPI_getvalue(row, desc, 3);
+	event.scope.kind = SPI_getvalue(row, desc, 5);
+	event.scope.namespace = namespace ? namespace : "";
+
 	worker.key.len = 0;			/* nothing is formatted yet */
-	publish_on(LISTENERS_PREFIX, row, desc, index);
-	if (channel_name(of_kind, LISTENERS_PREFIX, ".", kind))
+	publish_on_plain(CHANNEL_PREFIX, CHANNEL_PLAIN, SOURCE_ALL, &event);
+	publish_on_plain(CHANNEL_SQL_PREFIX, CHANNEL_PLAIN_SQL, SOURCE_SQL, &event);
+	for (int shape = 0; shape < CHANNEL_SCOPED_SHAPES; shape++)
 	{
-		publish_on(of_kind, row, desc, index);
-		if (namespace != NULL && channel_name(of_namespace, of_kind, ".", namespace))
-			publish_on(of_namespace, row, desc, index);
+		Scope		scope;
+		char		name[NAMEDATALEN];
+
+		if (!(worker.shapes & SHAPE_BIT(shape)) ||
+			!channel_scope_of_event(shape, &event.scope, &scope))
+			continue;
+		channel_name(&scope, name);
+		publish_on(name, shape, &scope, &event);
 	}
 	worker.notified = index;
 }
@@ -398,7 +492,7 @@ static void
 go_on_after(uint64 index)
 {
 	worker.notified = index;
-	forget_channels();
+	forget_channels(PG_UINT64_MAX);
 	pg_atomic_write_u64(&progress->notified_index, index);
 }
 
@@ -465,6 +559,7 @@ publish_batch(void)
 	}
 	SPI_connect();
 	prepare_plans();
+	update_shapes();
 	args[0] = Int64GetDatum((int64) worker.notified);
 	args[1] = Int64GetDatum((int64) last_event);
 	args[2] = Int32GetDatum(BATCH_EVENTS);

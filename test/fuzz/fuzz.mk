@@ -14,7 +14,7 @@ JOBS ?= 2
 FUZZ_BUILD = build/fuzz
 
 FUZZ_TARGETS = message command membership initial_cluster jsonb object record raft etcd json http1 \
-	auth token backup
+	auth token backup channel
 
 # The pure layer, the core, and what stands in for the server.
 FUZZ_ETCD = etcd/buffer etcd/json_read etcd/json_write etcd/message
@@ -59,6 +59,8 @@ $(FUZZ_BUILD)/%.o: test/fuzz/%.c $(FUZZ_HEADERS)
 	$(FUZZ_CLANG) $(FUZZ_CFLAGS) -fsanitize=fuzzer-no-link -c -o $@ $<
 
 $(FUZZ_BUILD)/fuzz_initial_cluster: $(FUZZ_BUILD)/common/initial_cluster.o
+
+$(FUZZ_BUILD)/fuzz_channel: $(FUZZ_BUILD)/resource/channel.o
 
 $(FUZZ_BUILD)/fuzz_auth: $(addprefix $(FUZZ_BUILD)/, \
 	storage/auth_store.o storage/token_store.o protocol/etcd_response.o)

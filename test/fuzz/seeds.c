@@ -269,6 +269,7 @@ random_stored_object(StringInfo buf)
 int
 main(int argc, char **argv)
 {
+	const char *channel = "store//registry:apps#0123456789ab:shop/key";
 	const char *members = "a=a.example:5432, b=10.0.0.2,c=[::1]:5433";
 	int			i;
 
@@ -283,6 +284,7 @@ main(int argc, char **argv)
 	write_credentials();
 	write_backup();
 	write_seed("initial_cluster", 0, members, strlen(members));
+	write_seed("channel", 0, channel, strlen(channel));
 
 	for (i = 0; i < SEEDS_PER_TARGET; i++)
 	{

@@ -65,6 +65,7 @@ my %FUNCTIONS = (
 	changed_fields => [ 'read', q{'{}', '{}', false} ], history_floor => [ 'read', '' ],
 	retention => [ 'read', '' ], retain => [ 'admin', q{'Pod', NULL}, 'partly' ],
 	quantity => [ 'read', q{'1'} ],
+	read_access => [ 'read', '' ], channel => [ 'read', '' ],
 	restore_index => [ 'trigger', '' ],
 	guard => [ 'trigger', '' ], restore_policy => [ 'trigger', '' ]);
 
