@@ -111,7 +111,7 @@ endif
 # The longest ones come first, so that nobody waits for one of them at the end.
 TAP_LONGEST = $(patsubst %,test/tap/%.pl,093_torture 060_copy 071_amnesia_peers \
 	136_etcd_locks 103_docs 070_amnesia 030_determinism 007_lifecycle 051_membership_refusals \
-	160_rolling_upgrade 220_storectl_cluster 211_founding_faults)
+	160_rolling_upgrade 220_storectl_cluster 211_founding_faults 380_access_matrix)
 TAP_TESTS_FILES = $(TAP_LONGEST) \
 	$(filter-out $(TAP_LONGEST),$(sort $(wildcard test/tap/*.pl)))
 .PHONY: tap
