@@ -2,7 +2,8 @@
 --	  Ten questions on a Kubernetes cluster that kubectl cannot answer.
 --
 -- The API server keeps its objects here (doc/etcd.md).  Run all with
--- "psql -f examples/cluster.sql", or take the one that you need.
+-- "psql -f examples/cluster.sql", or take the one that you need.  The role needs
+-- store.grant_read(role, origin => '/registry') and, for 7 and 8, the same with kind => 'Secret'.
 
 -- 1. Which images run where, and how often?
 SELECT container ->> 'image' AS image, object #>> '{spec,nodeName}' AS node, count(*) AS containers

@@ -46,10 +46,17 @@ SELECT pg_temp.apply('Secret', 'shop', 'tls', jsonb_build_object('type', 'kubern
 	'data', jsonb_build_object('tls.crt', encode(convert_to(E'-----BEGIN CERTIFICATE-----\n'
 		|| encode('\x301e170d' || '200101000000Z'::bytea || '\x170d' || '210101000000Z'::bytea,
 			'base64') || E'\n-----END CERTIFICATE-----\n', 'UTF8'), 'base64'))));
+CREATE ROLE regress_store_analyst;
+SELECT store.grant_read('regress_store_analyst', origin => '/registry'),
+	store.grant_read('regress_store_analyst', kind => 'Secret', origin => '/registry');
 \o
 \getenv folder PG_ABS_SRCDIR
 \set file :folder '/../examples/cluster.sql'
+SET ROLE regress_store_analyst;
 \i :file
+RESET ROLE;
+DROP OWNED BY regress_store_analyst;
+DROP ROLE regress_store_analyst;
 \o /dev/null
 SELECT store_internal.etcd_call('KV/DeleteRange', pg_temp.bytes(1, '/') || pg_temp.bytes(2, '0'));
 \o

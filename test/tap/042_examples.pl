@@ -14,6 +14,13 @@ my @nodes = $cluster->nodes;
 
 $cluster->wait_for_leader;
 
+# Each example may read only what it watches.
+$_->safe_psql('postgres', q{
+	CREATE ROLE watcher LOGIN;
+	SELECT store.grant_read('watcher', '', 'ConfigMap', namespace)
+	FROM unnest('{namespace-of-watch-c,namespace-of-watch-py,of-psql}'::text[]) AS namespace;
+	SELECT store.grant_read('watcher', 'apps', 'Deployment', 'grouped')}) for @nodes;
+
 # All nodes, beginning with this one: libpq tries them in turn.
 sub hosts
 {
@@ -25,7 +32,7 @@ sub hosts
 	  . join(',', map { $_->host } @order)
 	  . ' port='
 	  . join(',', map { $_->port } @order)
-	  . ' dbname=postgres user=postgres connect_timeout=3';
+	  . ' dbname=postgres user=watcher connect_timeout=3';
 }
 
 my $serial = 0;
@@ -235,7 +242,7 @@ sub start_psql
 	my ($node, $name, @variables) = @_;
 
 	return start_example($name, 'psql', '-X', '-q', '-d', $node->connstr('postgres'),
-		'-v', 'namespace=of-psql', @variables, '-f', 'examples/watch.sql');
+		'-U', 'watcher', '-v', 'namespace=of-psql', @variables, '-f', 'examples/watch.sql');
 }
 
 change('of-psql');

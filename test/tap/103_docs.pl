@@ -10,6 +10,15 @@
 #   <!-- output -->             the previous block must print the next one
 #   <!-- needs: PROGRAMS -->    the document is run only if it is asked for by name
 #
+# A block runs as a role with just the grants that the page's visible text names:
+#
+#   The examples on this page need a superuser.
+#   The examples in this section need the `read` and `write -n shop` grants.
+#   This example needs the `admin` and `CREATE ON SCHEMA public` grants.
+#
+# A grant is given as to "storectl grant" or, in upper case, to GRANT.  The narrowest sentence
+# before the block counts, and without one the block cannot log in.  Comments run as a superuser.
+#
 # Hosts a to f, old and new have addresses of their own on the loopback device; nss_wrapper
 # tells them to whoever asks.  test/tap/lib/docs.sh has what the comments may call.
 # scripts/check-style sees that every block says what it is.
@@ -33,22 +42,54 @@ my $nss_wrapper = Borrowed::library('libnss_wrapper.so');
 my @documents = @ARGV ? @ARGV : map { s{^\Q$top\E/}{}r }
   ("$top/README.md", sort glob("$top/doc/*.md $top/contrib/*/README.md"));
 
-# What there is to do in a document: [kind, line, text, expected output].
+# The sentences of a text that name a role: pairs of their scope and the role's grants.
+sub roles_named
+{
+	my ($text) = @_;
+	my @named;
+
+	# Links count as their text, and words can be on different lines.
+	$text =~ s/\[(.*?)\]\(.*?\)/$1/gs;
+	$text =~ s/\s+/ /g;
+	while ($text =~ /\b(?:The|This) examples? (?:(?:on|in) this (\w+) )?needs? (.{0,200})/)
+	{
+		my ($scope, $rest) = ($1 // 'example', $2);
+
+		$text = substr($text, $-[2]);
+		$rest =~ /^(?:a superuser|the ((?:`[^`']+`(?:, | and )?)+) grants?)\b/
+		  or die "could not find the role in \"$rest\"";
+		push @named, $scope => defined $1 ? [ $1 =~ /`(.+?)`/g ] : ['superuser'];
+	}
+	return @named;
+}
+
+# What there is to do in a document: [kind, line, text, expected output, grants].
 sub steps
 {
 	my ($document) = @_;
 	my ($kind, $line, $text, $reason, $is_output, @steps);
-	my $number = 0;
+	my ($number, $prose, $depth, $section_depth, %grants) = (0, '', 0, 0);
 
 	for (split /^/, slurp_file("$top/$document"))
 	{
 		$number++;
+		if (!defined $kind && /^(?:```|(#+) )/)
+		{
+			my ($heading, %named) = ($1, roles_named($prose));
+
+			%grants = (%grants, %named);
+			$section_depth = $depth if $named{section};
+			$depth = length $heading if $heading;
+			delete $grants{section} if $heading && $depth <= $section_depth;
+			$prose = '';
+		}
 		if (/^```\s*$/ && defined $kind)
 		{
 			$reason //= "$kind is not in LANGUAGES"
 			  if $kind =~ /^(?:python|go|js|java)$/ && !$languages{$kind};
 			$kind = 'not run' if defined $reason;
-			push @steps, [ $kind, $line, $kind eq 'not run' ? $reason : $text ]
+			push @steps, [ $kind, $line, $kind eq 'not run' ? $reason : $text, undef,
+				delete $grants{example} // $grants{section} // $grants{page} ]
 			  if $kind =~ /^(?:sh|sql|python|go|js|java|not run)$/;
 			$steps[-1][3] = $text if $is_output;
 			undef $is_output;
@@ -61,16 +102,19 @@ sub steps
 		elsif (/^<!-- test: (.*) -->$/) { push @steps, [ 'test', $number, "$1\n" ] }
 		elsif (/^<!-- output -->$/) { $is_output = 1 }
 		elsif (/^<!-- not run: (.*) -->$/) { $reason = $1 }
+		elsif (!/^<!--/) { $prose .= $_ }
 	}
 	return @steps;
 }
 
 sub shell_of
 {
-	my ($kind, $line, $text) = @_;
+	my ($kind, $line, $text, undef, $grants) = @_;
 	$text = "psql -X -v ON_ERROR_STOP=1 <<'END_OF_BLOCK'\n${text}END_OF_BLOCK\n"
 	  if $kind eq 'sql';
 	$text = "run_$kind <<'END_OF_BLOCK'\n${text}END_OF_BLOCK\n" if $languages{$kind};
+	$text = join(' ', 'assume_role', map { "'$_'" } @$grants) . "\n${text}leave_role\n"
+	  if $kind ne 'test' && "@{ $grants //= [] }" ne 'superuser';
 	return "echo '## $line'\n$text";
 }
 
@@ -85,7 +129,10 @@ local $ENV{SOURCES} = $top;
 local $ENV{TEMPLATE} = PostgreSQL::Test::Utils::tempdir() . '/template';
 append_to_file("$ENV{TEMPLATE}.password", "not-a-secret\n");
 system_or_bail('initdb', '-D', $ENV{TEMPLATE}, "--pwfile=$ENV{TEMPLATE}.password",
-	qw(--auth-local=peer --auth-host=scram-sha-256 -E UTF8 --locale=C.UTF-8 -N));
+	qw(--auth=scram-sha-256 -E UTF8 --locale=C.UTF-8 -N));
+my $hba = slurp_file("$ENV{TEMPLATE}/pg_hba.conf");
+unlink "$ENV{TEMPLATE}/pg_hba.conf" or die "could not remove pg_hba.conf: $!";
+append_to_file("$ENV{TEMPLATE}/pg_hba.conf", 'local all ' . getpwuid($<) . " peer\n$hba");
 append_to_file("$ENV{TEMPLATE}/postgresql.conf", "shared_buffers = 32MB\n");
 
 my @hosts = ('a' .. 'f', 'old', 'new');
@@ -126,7 +173,12 @@ for my $document (@documents)
 	my ($needs) = map { $_->[2] } grep { $_->[0] eq 'needs' } @steps;
 
 	note("$document:$_->[1] is not run: $_->[2]") for grep { $_->[0] eq 'not run' } @steps;
-	next unless grep { $_->[0] ne 'test' } @run;
+	my @examples = grep { $_->[0] ne 'test' } @run or next;
+	my @limited = grep { "@{ $_->[4] // [] }" ne 'superuser' } @examples;
+
+	ok(scalar(grep { $_->[4] } @examples), "$document names the role of its examples");
+	is(join(' ', map { $_->[1] } grep { $_->[2] =~ m{/admin\b|sudo (?!make)|-U |user=} } @limited),
+		'', "$document: no example logs in as another role than the one named");
 	if (defined $needs)
 	{
 		my @missing = grep { my $name = $_; !grep { -x "$_/$name" } split /:/, $ENV{PATH} }

@@ -13,6 +13,11 @@ my $cluster = StoreCluster->new;
 my $leader = $cluster->wait_for_leader;
 my ($one, $two) = $cluster->others($leader);
 
+$_->safe_psql('postgres', q{
+	CREATE ROLE controller;
+	SELECT store.grant_write('controller', 'coordination.k8s.io', 'Lease', 'default')})
+  for $cluster->nodes;
+
 # ----------------------------------------------------------------------------
 # Leader election.  The Leases last for minutes, so nothing here hangs on a clock.
 # ----------------------------------------------------------------------------
@@ -21,7 +26,8 @@ sub lead
 {
 	my ($holder, $ttl) = @_;
 
-	return "SELECT leads, leader FROM store.lead('painter', '$holder', '$ttl')";
+	return "SET ROLE controller;"
+	  . "SELECT leads, leader FROM store.lead('painter', '$holder', '$ttl')";
 }
 
 # Let a session on a node ask to lead, and wait until it waits.
@@ -64,7 +70,7 @@ is(answer($candidate), 'f|one', 'and is told when the first one goes on');
 $candidate = start_candidate($two, 'two');
 # what others do with Leases is not its affair
 $one->safe_psql('postgres', q{SELECT store.lead('plumber', 'one')});
-is($one->safe_psql('postgres', q{SELECT store.resign('painter', 'one')}),
+is($one->safe_psql('postgres', q{SET ROLE controller; SELECT store.resign('painter', 'one')}),
 	't', 'the first gives up');
 is(answer($candidate), 't|two', 'and the other one leads at once');
 

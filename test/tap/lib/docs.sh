@@ -6,7 +6,7 @@
 #
 # Copyright (c) 2026, store contributors
 
-unset STORECTL_CERTS
+unset STORECTL_CERTS PGUSER
 export PGDATABASE=postgres PGPASSFILE=$HOME/.pgpass
 PATH=$HOME/bin:$PATH
 mkdir "$HOME/bin"
@@ -32,6 +32,33 @@ trap finish EXIT
 use()
 {
 	export PGHOST=$1
+}
+
+# assume_role GRANT...: until leave_role, log in as a role with just these grants.  It is created
+# on first use in each cluster.  Without a grant, the role does not exist.
+assume_role()
+{
+	local grant words
+
+	example_role=example_$(cksum <<<"$*" | cut -d ' ' -f 1)
+	if [ $# -gt 0 ] && ! says_yes "$PGHOST" "SELECT to_regrole('$example_role') IS NOT NULL"; then
+		for grant; do
+			read -r -a words <<<"$grant"
+			if [[ $grant == [[:upper:]]* ]]; then
+				psql -X -q -c "GRANT $grant TO $example_role"
+			else
+				command storectl grant "$example_role" "${words[@]}" --password-stdin <<<not-a-secret
+			fi
+		done
+	fi
+	admin_certs=${STORECTL_CERTS:-}
+	export PGUSER=$example_role STORECTL_CERTS=
+}
+
+leave_role()
+{
+	unset PGUSER example_role
+	STORECTL_CERTS=$admin_certs
 }
 
 sudo()
@@ -106,7 +133,8 @@ storectl()
 # etcdctl does not use nss_wrapper, and its default timeouts are short for a loaded machine.
 etcdctl()
 {
-	command etcdctl --dial-timeout=60s --command-timeout=60s "${@/\/\/a:/\/\/$(address_of a):}"
+	command etcdctl --dial-timeout=60s --command-timeout=60s \
+		${example_role:+--user "$example_role:not-a-secret"} "${@/\/\/a:/\/\/$(address_of a):}"
 }
 
 # Deploy a cluster as doc/installation.md does.  SQL goes to the first member's socket.
