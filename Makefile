@@ -69,8 +69,11 @@ ISOLATION_TESTDB = postgres
 
 src/admin/status.o src/admin/status.bc src/common/release.o: store.control
 
-sql/%.sql: sql/%.sql.in $(wildcard sql/schema/*.sql) scripts/build-sql
-	scripts/build-sql $< >$@
+# Replace each line "\ir FILE" of a template by that file.
+sql/%.sql: sql/%.sql.in $(wildcard sql/schema/*.sql)
+	awk 'BEGIN { print "/* Generated from $<; do not edit. */" } \
+		$$1 != "\\ir" { print; next } \
+		{ print "\n/* " $$2 " */"; fflush(); if (system("cat sql/" $$2)) exit 1 }' $< >$@
 
 src/raft/%.o: src/raft/%.c
 	$(CC) $(RAFT_CFLAGS) -MMD -MP -c -o $@ $<
@@ -156,6 +159,7 @@ help:
 	@echo 'make installcheck    SQL tests in database "postgres" of the server at PGHOST, PGPORT,'
 	@echo '                     which must preload store and not have the extension yet'
 	@echo 'make tap             tests with several servers (PROVE_TESTS=test/tap/x.pl for one)'
+	@echo 'make upgrades        rolling upgrade, SQL tests and examples of every earlier release'
 	@echo 'make raft-traces     golden traces of the consensus core'
 	@echo 'make raft-sim        simulate it (SEEDS=n)'
 	@echo 'make unit-test       tests of codecs and rules that need no server'
