@@ -1,0 +1,50 @@
+-- store.revoke_monitor() and store.revoke_admin().
+\pset format unaligned
+CREATE ROLE regress_keeper;
+CREATE ROLE regress_heir IN ROLE regress_keeper;
+GRANT USAGE ON SCHEMA tests TO regress_keeper;
+SELECT count(store.put(jsonb_build_object('apiVersion', 'v1', 'kind', 'Relic',
+	'metadata', jsonb_build_object('name', 'r', 'namespace', namespace))))
+FROM unnest('{kept, lost}'::text[]) AS namespace;
+PREPARE abilities AS SELECT
+	(SELECT string_agg(namespace, ', ' ORDER BY namespace) FROM store.resources
+		WHERE kind = 'Relic') AS reads,
+	(tests.refusal($$SELECT store.patch('Relic', 'r', '{}', 'lost')$$)).state AS writes,
+	(tests.refusal('SELECT store.health()')).state AS monitors,
+	(tests.refusal('SELECT store.verify()')).state AS administers;
+
+SELECT FROM store.grant_read('regress_keeper', namespace => 'kept');
+SELECT FROM store.grant_admin('regress_keeper');
+SET ROLE regress_heir;
+EXECUTE abilities;
+RESET ROLE;
+
+-- refusals
+SELECT statement, r.state, r.message, r.hint FROM unnest(ARRAY[
+	$$SELECT store.revoke_monitor('regress_keeper')$$,
+	$$SELECT store.revoke_admin('regress_heir')$$,
+	$$SELECT store.revoke_monitor('regress_heir')$$,
+	$$SELECT store.revoke_admin(NULL)$$]) AS statement, tests.refusal(statement) AS r;
+
+-- The narrower grant remains, and a part that was revoked separately is no obstacle.
+SELECT FROM store.revoke_read('regress_keeper', origin => NULL);
+SELECT FROM store.revoke_admin('regress_keeper');
+SET ROLE regress_heir;
+EXECUTE abilities;
+RESET ROLE;
+
+-- The privilege alone does not bring administration back.
+GRANT EXECUTE ON FUNCTION store.verify TO regress_keeper;
+SELECT FROM store.grant_monitor('regress_keeper');
+SET ROLE regress_heir;
+EXECUTE abilities;
+RESET ROLE;
+SELECT FROM store.revoke_monitor('regress_keeper');
+SET ROLE regress_heir;
+EXECUTE abilities;
+RESET ROLE;
+
+SELECT count(store.delete('Relic', 'r', namespace))
+FROM unnest('{kept, lost}'::text[]) AS namespace;
+DROP OWNED BY regress_keeper;
+DROP ROLE regress_heir, regress_keeper;
