@@ -37,6 +37,7 @@
 #include "common/stats.h"
 #include "ipc/node_status.h"
 #include "storage/row_policy.h"
+#include "storage/row_security_gaps.h"
 #include "storage/ipc.h"
 #include "storage/lwlock.h"
 #include "storage/shmem.h"
@@ -120,6 +121,7 @@ _PG_init(void)
 	guard_init();
 	pass_by_init();
 	states_policy_init();
+	row_security_gaps_init();
 	listen_hook_init();
 	history_hook_init();
 	release_guard_init();

@@ -32,6 +32,7 @@
 #include "etcd_api/methods.h"
 #include "ipc/endpoint_status.h"
 #include "ipc/node_status.h"
+#include "storage/row_security_gaps.h"
 #include "utils/timestamp.h"
 
 STORE_FUNCTION(store_health);
@@ -201,6 +202,15 @@ judge_service(const NodeStatus *node)
 									api_leader_name(node))};
 }
 
+static Health
+add_warning(Health health, const char *message)
+{
+	if (message == NULL || strcmp(health.status, "CRITICAL") == 0)
+		return health;
+	return warning(strcmp(health.status, "OK") == 0 ? message :
+				   psprintf("%s; %s", health.message, message));
+}
+
 /* Add the findings of the last member check. */
 static Health
 judge(const NodeStatus *node)
@@ -212,8 +222,7 @@ judge(const NodeStatus *node)
 		return health;
 	if (node->problems[PROBLEM_GRANTS][0] != '\0')
 		return critical(findings);
-	return warning(strcmp(health.status, "OK") == 0 ? findings :
-				   psprintf("%s; %s", health.message, findings));
+	return add_warning(health, findings);
 }
 
 /*
@@ -252,6 +261,7 @@ store_health(PG_FUNCTION_ARGS)
 	alarm = strcmp(health.status, "OK") == 0 ? etcd_raised_alarm() : NULL;
 	if (alarm != NULL)
 		health = warning(psprintf("etcd alarm %s refuses writes until it is disarmed", alarm));
+	health = add_warning(health, row_security_gaps_report());
 	ask_raft_worker();
 	row_put_text(&row, health.status);
 	row_put_text(&row, health.message);

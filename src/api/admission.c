@@ -29,6 +29,7 @@
 #include "resource/subresource.h"
 #include "resource/work.h"
 #include "storage/row_policy.h"
+#include "tcop/tcopprot.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
@@ -37,11 +38,34 @@
 #include "utils/syscache.h"
 #include "utils/uuid.h"
 
+/* The function sees every object of its kind.  The name of its resource is KIND.VERSION.GROUP. */
+static void
+check_admitted_kind(const ResourceKey *of_admission)
+{
+	char	   *kind = pstrdup(of_admission->name);
+	char	   *version = strchr(kind, '.');
+	char	   *group = version ? strchr(version + 1, '.') : NULL;
+	Scope		scope = {.sources = SOURCE_SQL, .kind = kind, .api_group = group ? group + 1 : ""};
+
+	if (version != NULL)
+		*version = '\0';
+	if (policy_read_access(&scope) != ACCESS_ALL)
+		ereport(ERROR,
+				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+				 errmsg("permission denied to change the admission function of kind %s", kind),
+				 errdetail("The function sees every object of the kind, and role \"%s\" may not read all of them.",
+						   GetUserNameFromId(GetUserId(), false)),
+				 errhint("Use store.grant_read() with kind => %s.", quote_literal_cstr(kind))));
+}
+
 void
 admission_check_role(const ResourceKey *key)
 {
 	if (strcmp(key->kind, ADMISSION_KIND) == 0 && strcmp(key->api_group, SCHEMA_API_GROUP) == 0)
+	{
 		policy_check_admin("store.admit()");
+		check_admitted_kind(key);
+	}
 	if (strcmp(key->kind, RETENTION_KIND) == 0 && strcmp(key->api_group, SCHEMA_API_GROUP) == 0)
 	{
 		policy_check_admin("store.retain()");
@@ -97,9 +121,31 @@ owner_of_function(Oid function)
 }
 
 /*
+ * Check the owner at each call.  Another role may own a function of that name on this member,
+ * the owner may have lost its grant, and earlier releases let any administrator choose one.
+ */
+static void
+check_owner_reads_secret(const KindRules *rules, const ResourceKey *key)
+{
+	if (strcmp(key->kind, SECRET_KIND) == 0 && !policy_may_read(key))
+		ereport(ERROR,
+				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+				 errmsg("cannot pass %s to admission function %s()", key_display(key),
+						rules->function),
+				 errdetail("Its owner, role \"%s\", may not read this Secret.",
+						   GetUserNameFromId(GetUserId(), false)),
+				 errhint("Remove the function with store.admit('Secret', NULL), or grant its owner access to Secrets.")));
+}
+
+/*
  * Let the administrator's function judge an object; returns what it makes of it.  It runs
  * with the rights of its owner, and finds only PostgreSQL's own names without a schema: who
  * writes can neither lead it astray nor lend it rights.
+ *
+ * The writer may have more privileges than the owner.  The call is then a security-restricted
+ * operation, as for an index function: it cannot leave settings, temporary objects or deferred
+ * triggers in the writer's session.  The writer's statement, which may contain other objects,
+ * is hidden from current_query().
  */
 static Jsonb *
 call_function(const KindRules *rules, const ResourceKey *key, Jsonb *object, Jsonb *stored)
@@ -109,9 +155,12 @@ call_function(const KindRules *rules, const ResourceKey *key, Jsonb *object, Jso
 	int			n_arguments;
 	Oid			function;
 	Oid			user;
+	Oid			owner;
 	int			security;
 	int			level = NewGUCNestLevel();
-	Datum		result;
+	bool		is_trusted;
+	const char *statement = debug_query_string;
+	volatile Datum result;
 
 	(void) set_config_option("search_path", "pg_catalog, pg_temp", PGC_USERSET, PGC_S_SESSION,
 							 GUC_ACTION_SAVE, true, 0, false);
@@ -124,10 +173,23 @@ call_function(const KindRules *rules, const ResourceKey *key, Jsonb *object, Jso
 	fcinfo->args[0] = (NullableDatum) {JsonbPGetDatum(object), false};
 	fcinfo->args[1] = (NullableDatum) {stored ? JsonbPGetDatum(stored) : (Datum) 0, stored == NULL};
 
-	SetUserIdAndSecContext(owner_of_function(function), security | SECURITY_LOCAL_USERID_CHANGE);
-	result = FunctionCallInvoke(fcinfo);
+	owner = owner_of_function(function);
+	is_trusted = superuser_arg(owner) || (owner == user && owner == GetAuthenticatedUserId());
+	SetUserIdAndSecContext(owner, security | SECURITY_LOCAL_USERID_CHANGE |
+						   (is_trusted ? 0 : SECURITY_RESTRICTED_OPERATION));
+	check_owner_reads_secret(rules, key);
+	debug_query_string = is_trusted ? statement : NULL;
+	PG_TRY();
+	{
+		result = FunctionCallInvoke(fcinfo);
+	}
+	PG_FINALLY();
+	{
+		debug_query_string = statement;
+	}
+	PG_END_TRY();
+	AtEOXact_GUC(is_trusted, level);
 	SetUserIdAndSecContext(user, security);
-	AtEOXact_GUC(true, level);
 
 	if (fcinfo->isnull)
 		ereport(ERROR,

@@ -45,7 +45,8 @@ extern void admission_judge_part(Command *part, List **made);
 
 /*
  * Raise an ERROR if the key is that of a resource that names a function, and the role does not
- * steer the cluster: the function runs with the rights of its owner.
+ * steer the cluster, or may not read the function's kind: the function runs with the rights of
+ * its owner, and sees every object.
  */
 extern void admission_check_role(const ResourceKey *key);
 

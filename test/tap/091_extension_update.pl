@@ -70,6 +70,33 @@ for my $release (Releases::names())
 	is(sql('TABLE mine'), $before, "$release: a user's view shows the same data");
 }
 
+# An update removes sampled values, and shows no role a row that it could not read before.
+my $SAMPLED = q{SELECT count(*) > 0 FROM pg_statistic, unnest(ARRAY[stavalues1::text]) AS sample
+	WHERE sample ~ ('canary|' || encode('canary', 'hex'))};
+install('0.2');
+sql(<<'SQL');
+CREATE ROLE bypasser BYPASSRLS IN ROLE reader;
+CREATE POLICY everyone ON store.resources FOR SELECT USING (true);
+SELECT store_internal.etcd_call('KV/Put', '\x0a01'::bytea || key || '\x1206' || 'canary')
+FROM unnest('{x, y}'::bytea[]) AS key;
+ANALYZE store.keys;
+SQL
+is(sql($SAMPLED), 't', 'release 0.2 samples values');
+my $warnings = error_of('ALTER EXTENSION store UPDATE');
+is(sql($SAMPLED), 'f', 'the update removes the samples');
+for (qw(bypasser:keys client:resources))
+{
+	my ($role, $table) = split /:/;
+
+	like(error_of("SET ROLE $role; TABLE store.$table"),
+		qr/permission denied/, "$role still cannot read store.$table");
+}
+like($warnings, qr/role reader was not granted SELECT on store\.keys\n.*\nHINT: .*repeat/,
+	'the update says what it withheld');
+is(sql('SET ROLE writer; SELECT count(*) FROM store.objects'), 1, 'other roles get the privileges');
+sql('DROP ROLE bypasser');
+install($current);
+
 # The scripts of other extensions are no better than their superuser.
 like(
 	error_of("CREATE EXTENSION meddler VERSION '$_'"),
