@@ -1,4 +1,5 @@
-# Rolling upgrade from each earlier release, built from git history, under SQL and etcd load.
+# Upgrades from earlier releases, built from git history.  The data of each opens unchanged.  For
+# those of Releases::in_depth(), the upgrade is a rolling one, under SQL and etcd load.
 
 use strict;
 use warnings;
@@ -24,8 +25,17 @@ SELECT k FROM store.keys AS k WHERE key <> 'load' ORDER BY key;
 SELECT l FROM store.leases AS l ORDER BY id;
 SQL
 my $HISTORY = <<'SQL';
-SELECT e FROM store.events_all AS e WHERE namespace IS DISTINCT FROM 'writers' ORDER BY 1;
-SELECT e FROM store.key_events AS e WHERE key <> 'load' ORDER BY 1;
+SELECT e FROM store.events_all AS e, store.status
+WHERE namespace IS DISTINCT FROM 'writers' AND resource_version > compacted_revision ORDER BY 1;
+SELECT e FROM store.key_events AS e, store.status
+WHERE key <> 'load' AND revision > compacted_revision ORDER BY 1;
+SQL
+my $USERS = <<'SQL';
+SELECT d FROM store.cluster_data AS d WHERE name IN ('alice', 'editors') ORDER BY 1;
+SQL
+my $RETAINED = <<'SQL';
+SELECT e FROM store.retained_events_all AS e ORDER BY 1;
+SELECT kind, duration, max_bytes, bytes, start_revision FROM store.retention;
 SQL
 my $MISSING_PRIVILEGES = <<'SQL';
 CREATE ROLE new_peer;
@@ -35,7 +45,7 @@ SELECT pg_describe_object(classid, objid, 0) FROM (
 	SELECT classid, objid FROM pg_shdepend WHERE refobjid = 'peer'::regrole) AS missing;
 SQL
 
-my ($cluster, %acknowledged, %watched, $step);
+my ($cluster, %acknowledged, %watched, $filled, $step);
 
 sub sql
 {
@@ -64,6 +74,24 @@ CREATE INDEX by_size ON store.resources ((object #>> '{spec,size}'));
 CREATE VIEW widgets WITH (security_invoker) AS SELECT * FROM store.resources WHERE kind = 'Widget';
 GRANT SELECT ON widgets TO tenant;
 SQL
+	return;
+}
+
+# What release 0.2 added: etcd users, and history below the compaction revision.
+sub fill_since_0_2
+{
+	my ($node) = @_;
+
+	etcd($node, 'auth/user/add', name => 'alice', password => 'not-a-secret');
+	etcd($node, 'auth/role/add', name => 'editors');
+	etcd($node, 'auth/user/grant', user => 'alice', role => 'editors');
+	sql($node, <<'SQL');
+SELECT store.retain('Gadget', '30 days');
+SELECT store.put(jsonb_build_object('apiVersion', 'v1', 'kind', 'Gadget',
+	'metadata', '{"name": "g"}'::jsonb, 'spec', i)) FROM generate_series(1, 3) AS i;
+SELECT store.compact(store.barrier());
+SQL
+	like(sql($node, $USERS . $RETAINED), qr/\A(?:\(.*\n){5}Gadget\|30 days/, 'they are stored');
 	return;
 }
 
@@ -129,7 +157,7 @@ sub wait_for_load
 sub resume_etcd_watch
 {
 	my ($node) = @_;
-	my %request = (key => $LOAD_KEY, start_revision => ($watched{etcd}[-1] // 0) + 1);
+	my %request = (key => $LOAD_KEY, start_revision => ($watched{etcd}[-1] // $filled) + 1);
 
 	return $cluster->stream($node, 'watch', { create_request => \%request });
 }
@@ -150,7 +178,7 @@ sub resume_sql_watch
 
 	while (1)
 	{
-		my $since = $watched{sql}[-1] // 1;
+		my $since = $watched{sql}[-1] // $filled;
 		my @versions = split /\n/, sql($node, <<"SQL");
 SELECT FROM store.barrier();
 SELECT resource_version FROM store.watch($since, 'ConfigMap', 'writers') WHERE type <> 'BOOKMARK';
@@ -256,6 +284,18 @@ sub upgrade_members
 	return;
 }
 
+sub upgrade_stopped_members
+{
+	$_->stop('immediate') for $cluster->nodes;
+	Installation::change($_, undef) for $cluster->nodes;
+	sql($_, 'ALTER EXTENSION store UPDATE') for $cluster->nodes;
+	$cluster->wait_ready($_) for $cluster->nodes;
+	is(sql($_, 'SELECT count(*) FILTER (WHERE agrees) FROM store.verify()'),
+		3, 'the members agree after a crash and an upgrade')
+	  for $cluster->nodes;
+	return;
+}
+
 sub check_clients
 {
 	my ($node) = @_;
@@ -280,8 +320,8 @@ SQL
 
 sub check_backups
 {
-	my ($source, $state, $export) = @_;
-	my $node = PostgreSQL::Test::Cluster->new("restored$step");
+	my ($source, $state, $export, $snapshot) = @_;
+	my $node = PostgreSQL::Test::Cluster->new('restored' . ++$step);
 
 	$node->init_from_backup($source, 'old');
 	$node->append_conf('postgresql.conf', "store.etcd_listen = ''");
@@ -299,6 +339,17 @@ SELECT kind, namespace, name, labels, object - 'metadata' FROM store.resources
 SELECT key, value, lease FROM store.keys WHERE key <> 'load' ORDER BY 1;
 SQL
 	is(sql($node, $contents), sql($source, $contents), 'an export of the old release is imported');
+
+	if ($snapshot)
+	{
+		my $file = $node->basedir . '/snapshot';
+
+		append_to_file($file, pack 'H*', $snapshot);
+		sql($node, 'DROP EXTENSION store CASCADE; CREATE EXTENSION store');
+		sql($node, "SELECT store.restore_snapshot('$file')");
+		is(sql($node, $contents . $USERS), sql($source, $contents . $USERS),
+			'a snapshot of the old release is restored');
+	}
 	$node->stop;
 	return;
 }
@@ -306,27 +357,43 @@ SQL
 for my $release (Releases::names())
 {
 	my $old = Releases::installation($release);
+	my $is_rolling = grep { $_ eq $release } Releases::in_depth();
+	my $has_0_2 = $release >= 0.2;
+	my $all_history = $HISTORY . ($has_0_2 ? $RETAINED . $USERS : '');
 
 	note("upgrade from release $release");
 	is(slurp_file($_), slurp_file(s{.*/}{sql/}r), 'a released script is unchanged')
-	  for glob Releases::sources($release) . '/sql/store--*.sql';
+	  for glob Releases::sources($release) . '/sql/*.sql';
 	%acknowledged = %watched = ();
 	$cluster = EtcdCluster->new(install_path => $old, conf => $CONF, allows_streaming => 1);
 	my ($one, $two) = $cluster->nodes;
 	grant_and_index($_) for $cluster->nodes;
+	fill_since_0_2($two) if $has_0_2;
 	fill($two);
+	$filled = sql($two, 'SELECT store.barrier()');
 	my ($state, $history, $export) =
-	  map { sql($one, $_) } $STATE, $HISTORY, 'SELECT store.export()';
+	  map { sql($one, $_) } $STATE, $all_history, 'SELECT store.export()';
+	my $snapshot = $has_0_2
+	  && sql($one, q{SELECT string_agg(encode(s, 'hex'), '') FROM store.snapshot() AS s});
 	$one->backup('old');
 
-	upgrade_members($old);
+	if ($is_rolling)
+	{
+		upgrade_members($old);
+		check_clients($two);
+	}
+	else
+	{
+		upgrade_stopped_members();
+	}
 
-	check_clients($two);
 	for my $node ($cluster->nodes)
 	{
 		is(sql($node, $STATE), $state, 'resources, TTLs, keys and leases are unchanged');
-		is(sql($node, $HISTORY), $history, 'the history is unchanged');
+		is(sql($node, $all_history), $history, 'the history and etcd users are unchanged');
 		is(sql($node, 'SET ROLE tenant; SELECT count(*) FROM widgets'), 4, 'view and grant work');
+		is(sql($node, q{SET ROLE tenant; SELECT count(*) FROM store.objects WHERE kind = 'Widget'}),
+			4, 'the grant covers store.objects');
 		is(sql($node, <<'SQL'), "2\n1", 'the user index works');
 BEGIN;
 SET enable_seqscan = off;
@@ -337,7 +404,7 @@ SQL
 	my $invalid = q{SELECT store.patch('Widget', 'w1', '{"spec": {"size": ""}}', 'shop')};
 	like(($two->psql('postgres', $invalid))[2], qr/spec\.size/, 'the CRD still validates');
 	is(sql($one, $MISSING_PRIVILEGES), '', 'an existing peer role has all that a new one gets');
-	check_backups($one, $state, $export);
+	check_backups($one, $state, $export, $snapshot);
 	$cluster->has_no_crashes('no server crashed');
 	$_->stop for $cluster->nodes;
 	$_->clean_node for $cluster->nodes;

@@ -1,4 +1,4 @@
-# The SQL tests of each earlier release, run against the current build, both
+# The SQL tests of earlier releases, run against the current build, both
 # with the SQL objects of that release and with the current ones.
 # sql_tests/corrections/README describes which differences are accepted.
 
@@ -159,7 +159,7 @@ sub run_sql_tests
 	return;
 }
 
-for my $release (Releases::names())
+for my $release (Releases::in_depth())
 {
 	my @files = glob "sql_tests/corrections/$release/*";
 	my %corrections = (

@@ -1,4 +1,4 @@
-# The example programs of each earlier release pass that release's tests on the current build.
+# The example programs of earlier releases pass their own tests on the current build.
 
 use strict;
 use warnings;
@@ -12,7 +12,7 @@ use Test::More;
 
 my @perl = ($^X, map { '-I' . File::Spec->rel2abs($_) } @INC);
 
-for my $release (Releases::names())
+for my $release (Releases::in_depth())
 {
 	my $sources = Releases::build($release, 'build/watch_example');
 

@@ -36,7 +36,8 @@ SQL
 $node->poll_query_until('postgres',
 	q{SELECT count(*) = 1 FROM pg_stat_activity WHERE wait_event = 'PgSleep'})
   or die 'the update did not run';
-is($node->safe_psql('postgres', "$PUT; $VERSION"), "Replaced\n0.2", 'a slow update succeeds');
+is($node->safe_psql('postgres', "$PUT; SELECT installed_version = default_version
+	FROM pg_available_extensions WHERE name = 'store'"), "Replaced\nt", 'a slow update succeeds');
 $slow->quit;
 
 done_testing();

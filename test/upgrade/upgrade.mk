@@ -2,3 +2,9 @@
 # private root, which has no headers, so look for the one that belongs to PGXS.
 tap: export SERVER_CONFIG = $(firstword $(wildcard $(dir $(PGXS))../../../../bin/pg_config \
 	$(dir $(PGXS))../../../../../bin/pg_config) $(PG_CONFIG))
+
+# scripts/check runs the long upgrade tests only for the latest release.
+.PHONY: upgrades
+upgrades:
+	STORE_ALL_RELEASES=yes PARTS='gcc|Clusters' PROVE_TESTS='$(wildcard test/tap/16*.pl)' \
+		scripts/check

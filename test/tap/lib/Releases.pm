@@ -40,6 +40,14 @@ sub names
 	return @names;
 }
 
+# The releases that get the long tests: the latest, or all of them in "make upgrades".
+sub in_depth
+{
+	my @names = $ENV{STORE_ALL_RELEASES} ? names() : (names())[-1];
+
+	return @names;
+}
+
 # Tests run in parallel and share the cache.
 sub exclusively
 {
