@@ -119,11 +119,17 @@ class Session:
     def transaction(self) -> Iterator[None]:
         """A transaction without notices, whose statements may hold verifiers and are not logged."""
         with self.connection:
-            self.rows(
-                "SET LOCAL client_min_messages = warning; SET LOCAL log_statement = none;"
-                " SET LOCAL log_min_duration_statement = -1; SET LOCAL log_min_messages = fatal"
-            )
+            self.rows("SET LOCAL client_min_messages = warning")
+            # Other roles may not change these settings, and cannot copy roles either.
+            if self.is_superuser():
+                self.rows(
+                    "SET LOCAL log_statement = none; SET LOCAL log_min_duration_statement = -1;"
+                    " SET LOCAL log_min_messages = fatal"
+                )
             yield
+
+    def is_superuser(self) -> bool:
+        return bool(self.connection.get_parameter_status("is_superuser") == "on")
 
     def version(self) -> str | None:
         """Return the version of the extension's SQL objects, if they are installed."""

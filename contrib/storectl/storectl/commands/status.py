@@ -43,7 +43,8 @@ def inspect(session: Session) -> Row:
 def collect(session: Session) -> list[Row]:
     # A login through the Unix socket is valid on no other member, but the peer role's is.
     is_local = session.connection.info.host.startswith(("/", "@"))
-    peer = parse_dsn(session.value("SHOW store.peer_options")) if is_local else None
+    as_peer = is_local and session.is_superuser()
+    peer = parse_dsn(session.value("SHOW store.peer_options")) if as_peer else None
 
     def describe_member(member: Row) -> Row:
         address = parse_dsn(member["conninfo"])
