@@ -82,10 +82,10 @@ sub fill_since_0_2
 {
 	my ($node) = @_;
 
-	etcd($node, 'auth/user/add', name => 'alice', password => 'not-a-secret');
-	etcd($node, 'auth/role/add', name => 'editors');
-	etcd($node, 'auth/user/grant', user => 'alice', role => 'editors');
 	sql($node, <<'SQL');
+SELECT store_internal.etcd_call('Auth/UserAdd', E'\n\005alice\022\002pw');
+SELECT store_internal.etcd_call('Auth/RoleAdd', E'\n\007editors');
+SELECT store_internal.etcd_call('Auth/UserGrantRole', E'\n\005alice\022\007editors');
 SELECT store.retain('Gadget', '30 days');
 SELECT store.put(jsonb_build_object('apiVersion', 'v1', 'kind', 'Gadget',
 	'metadata', '{"name": "g"}'::jsonb, 'spec', i)) FROM generate_series(1, 3) AS i;
