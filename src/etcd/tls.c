@@ -102,9 +102,9 @@ has_issuer(const STACK_OF(X509_OBJECT) *objects, X509 *certificate)
 }
 
 /*
- * Enable revocation checks if the CA file has a CRL, and make each certificate whose issuer is
- * missing from the file a trust anchor.  X509_V_FLAG_PARTIAL_CHAIN would also stop at an
- * intermediate CA whose root is present, and so miss that the root has revoked it.
+ * Make each certificate whose issuer is missing from the file a trust anchor.
+ * X509_V_FLAG_PARTIAL_CHAIN would also stop at an intermediate CA whose issuer is present, and
+ * so miss that the issuer has been revoked.
  */
 static void
 prepare_trust(X509_STORE *store)
@@ -115,22 +115,49 @@ prepare_trust(X509_STORE *store)
 	{
 		X509	   *certificate = X509_OBJECT_get0_X509(sk_X509_OBJECT_value(objects, i));
 
-		if (certificate == NULL)
-			X509_STORE_set_flags(store, X509_V_FLAG_CRL_CHECK | X509_V_FLAG_CRL_CHECK_ALL);
-		else if (!has_issuer(objects, certificate))
+		if (certificate != NULL && !has_issuer(objects, certificate))
 			X509_add1_trust_object(certificate, OBJ_nid2obj(NID_client_auth));
 	}
 }
 
-/* Do not demand a CRL that covers the trust anchor itself. */
+static bool
+is_revoked(const STACK_OF(X509_OBJECT) *objects, X509 *certificate)
+{
+	for (int i = 0; i < sk_X509_OBJECT_num(objects); i++)
+	{
+		X509_CRL   *list = X509_OBJECT_get0_X509_CRL(sk_X509_OBJECT_value(objects, i));
+		X509_REVOKED *entry;
+
+		if (list != NULL && X509_CRL_get0_by_cert(list, &entry, certificate) == 1)
+			return true;
+	}
+	return false;
+}
+
+/*
+ * Refuse a chain if a CRL of the CA file lists any of its certificates.
+ *
+ * As in etcd, a CRL is configuration: its dates and signature do not matter, and a CA needs
+ * none.  X509_V_FLAG_CRL_CHECK would refuse all clients of a CA without a current CRL.
+ */
 static int
 verify_certificate(int is_valid, X509_STORE_CTX *verification)
 {
-	int			anchor = sk_X509_num(X509_STORE_CTX_get0_chain(verification)) - 1;
+	const STACK_OF(X509) *chain = X509_STORE_CTX_get0_chain(verification);
+	X509_STORE *store = X509_STORE_CTX_get0_store(verification);
 
-	return is_valid ||
-		(X509_STORE_CTX_get_error(verification) == X509_V_ERR_UNABLE_TO_GET_CRL &&
-		 X509_STORE_CTX_get_error_depth(verification) == anchor);
+	/* The client's own certificate comes last. */
+	if (!is_valid || X509_STORE_CTX_get_error_depth(verification) > 0)
+		return is_valid;
+	for (int i = 0; i < sk_X509_num(chain); i++)
+	{
+		if (is_revoked(X509_STORE_get0_objects(store), sk_X509_value(chain, i)))
+		{
+			X509_STORE_CTX_set_error(verification, X509_V_ERR_CERT_REVOKED);
+			return false;
+		}
+	}
+	return true;
 }
 
 /* Returns NULL, or the path of the file that could not be loaded. */
@@ -251,12 +278,24 @@ starts_with(const char *text, const char *prefix)
 	return strncmp(text, prefix, strlen(prefix)) == 0;
 }
 
+/* Return the last common name, as Go does: directories issue /CN=Users/CN=alice. */
+static X509_NAME_ENTRY *
+find_common_name(X509 *certificate)
+{
+	X509_NAME  *subject = X509_get_subject_name(certificate);
+	int			last = -1;
+	int			next;
+
+	while ((next = X509_NAME_get_index_by_NID(subject, NID_commonName, last)) >= 0)
+		last = next;
+	return X509_NAME_get_entry(subject, last);
+}
+
 bool
 tls_read_identity(SSL *ssl, char **role)
 {
 	X509	   *certificate = SSL_get_peer_certificate(ssl);
 	const char *prefix = is_certificate_required ? ETCD_CERTIFICATE_PREFIX : "";
-	X509_NAME  *subject;
 	X509_NAME_ENTRY *entry;
 	unsigned char *utf8 = NULL;
 	char	   *name;
@@ -264,8 +303,7 @@ tls_read_identity(SSL *ssl, char **role)
 
 	if (certificate == NULL)
 		return true;
-	subject = X509_get_subject_name(certificate);
-	entry = X509_NAME_get_entry(subject, X509_NAME_get_index_by_NID(subject, NID_commonName, -1));
+	entry = find_common_name(certificate);
 
 	/* Another encoding would fail the statement that this client shares with others. */
 	length = entry != NULL ? ASN1_STRING_to_UTF8(&utf8, X509_NAME_ENTRY_get_data(entry)) : 0;
