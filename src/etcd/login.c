@@ -29,6 +29,8 @@
 /* PostgreSQL would truncate a longer name. */
 #define MAX_ROLE_NAME		63
 
+#define REQUEST_SIZE		(ETCD_MAX_NAME + ETCD_MAX_PASSWORD + 2 * PROTOBUF_MAX_VARINT)
+
 struct Login
 {
 	Source		source;
@@ -124,14 +126,26 @@ login_retry(Login *login)
 		login_fail(login, ETCD_UNAVAILABLE, ERROR_TIMED_OUT);
 }
 
+/* Encode an AuthenticateRequest of at most REQUEST_SIZE bytes, and return its length. */
+static size_t
+encode_request(const Login *login, uint8_t *request)
+{
+	uint8_t    *end = request;
+
+	end = protobuf_write_bytes(end, PB_AUTHENTICATE_NAME, login->name, strlen(login->name));
+	end = protobuf_write_bytes(end, PB_AUTHENTICATE_PASSWORD, login->password,
+							   strlen(login->password));
+	return (size_t) (end - request);
+}
+
 /* Get the token after a login, which proves nothing unless it took the password. */
 static void
 login_succeed(Login *login)
 {
 	static bool has_logged;
 	Call	   *call = login->call;
-	uint8_t		request[MAX_ROLE_NAME + 8];
-	uint8_t    *end = protobuf_write_bytes(request, 1, login->name, strlen(login->name));
+	uint8_t		request[REQUEST_SIZE];
+	size_t		length;
 
 	if (!PQconnectionUsedPassword(login->connection))
 	{
@@ -143,9 +157,11 @@ login_succeed(Login *login)
 		login_retry(login);
 		return;
 	}
+	length = encode_request(login, request);
 	login_end(login);
 	if (call != NULL && !call->is_ended)
-		service_ask(call, NULL, "Auth/Authenticate", request, (size_t) (end - request), NULL);
+		service_ask(call, NULL, "Auth/Authenticate", request, length, NULL);
+	explicit_bzero(request, sizeof(request));
 }
 
 static void
@@ -228,14 +244,10 @@ on_user_checked(void *context, PGresult *result)
 static void
 login_as_user(Login *login)
 {
-	uint8_t		request[ETCD_MAX_NAME + ETCD_MAX_PASSWORD + 2 * PROTOBUF_MAX_VARINT];
-	uint8_t    *end = request;
+	uint8_t		request[REQUEST_SIZE];
 
-	end = protobuf_write_bytes(end, PB_AUTHENTICATE_NAME, login->name, strlen(login->name));
-	end = protobuf_write_bytes(end, PB_AUTHENTICATE_PASSWORD, login->password,
-							   strlen(login->password));
 	login->query = service_query(SHARES_NOTHING, NULL, "Endpoint/Login", request,
-								 (size_t) (end - request), on_user_checked, login);
+								 encode_request(login, request), on_user_checked, login);
 	explicit_bzero(request, sizeof(request));
 }
 

@@ -11,6 +11,7 @@
 #include "etcd_api/auth.h"
 
 #include "common/compat.h"
+#include "libpq/crypt.h"
 #include "miscadmin.h"
 #include "storage/row_policy.h"
 #include "utils/acl.h"
@@ -191,21 +192,39 @@ authorize_read_all(const EtcdClient *client, const EtcdRequest *request)
 	return client_may(client, KEY_USE_READ, &everything) ? NULL : &ETCD_DENIED;
 }
 
+static bool
+is_role_password(const char *role, Bytes password)
+{
+	const char *detail;
+	const char *verifier = get_role_password(role, &detail);
+
+	return verifier != NULL && password.length > 0 &&
+		plain_crypt_verify(role, verifier, pnstrdup(password.data, password.length),
+						   &detail) == STATUS_OK;
+}
+
 /*
- * Judge a login but for its password: the endpoint has PostgreSQL check that, and asks as
- * itself.  The role gets no more than a token for one that it may act as anyway.
+ * Authorize a token for a PostgreSQL role.  Nothing ties a token to the session that asked for
+ * it, so membership in the role, which can be revoked, is not enough.
+ *
+ * The configured endpoint has had PostgreSQL check the password, by any method of pg_hba.conf.
+ * A store-etcd that runs as another role must present the password.
  */
 const EtcdError *
 authorize_authenticate(const EtcdClient *client, const EtcdRequest *request)
 {
 	const char *name = pnstrdup(request->auth.name.data, request->auth.name.length);
 	Oid			wanted = client_find_role(name);
+	Oid			login = GetSessionUserId();
+	const EtcdError *error;
 
-	if (client->is_user || !OidIsValid(wanted))
+	if (client->role != GetUserId() || !has_bypassrls_privilege(client->role) ||
+		!OidIsValid(wanted))
 		return &ETCD_DENIED;
-	if (client->role == GetUserId())
-		return client_check_can_act(name, wanted);
-	return member_can_set_role(client->role, wanted) ? NULL : &ETCD_DENIED;
+	error = client_check_can_act(name, wanted);
+	if (error != NULL || superuser_arg(login) || login == client_find_role(store_etcd_role))
+		return error;
+	return is_role_password(name, request->auth.argument) ? NULL : &ETCD_DENIED;
 }
 
 /* Judge a move of the leader by the rights that a role would need in SQL. */

@@ -122,7 +122,7 @@ etcd_login(EtcdCall *call, StringInfo buf)
 	return is_user && user.verifier.length == 0 ? &NO_PASSWORD_USER : &LOGIN_FAILED;
 }
 
-/* Issue a token for a PostgreSQL role that the caller can act as. */
+/* Issue a token for a PostgreSQL role; see authorize_authenticate(). */
 const EtcdError *
 etcd_authenticate(EtcdCall *call, StringInfo buf)
 {
