@@ -167,6 +167,8 @@ call_header(Call *call, const char *name, size_t name_length, const char *value,
 		call->is_gzip = BEGINS_WITH("gzip");
 	else if (IS_NAME("hasleader") || IS_NAME("grpc-metadata-hasleader"))
 		call->needs_leader = BEGINS_WITH("true");
+	else if (IS_NAME("client-api-version"))
+		call->is_client_3_4 = BEGINS_WITH("3.4");
 }
 
 void

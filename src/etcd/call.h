@@ -56,6 +56,7 @@ typedef struct Call
 	bool		is_get;
 	bool		is_gzip;		/* the encoding of compressed messages */
 	bool		needs_leader;	/* metadata "hasleader" */
+	bool		is_client_3_4;	/* metadata "client-api-version" */
 	bool		is_from_page;	/* a browser sends it for a web page */
 	CallFormat	format;
 	const Method *method;		/* NULL for a page */

@@ -11,6 +11,9 @@
  * A new watcher that begins in the past or the future asks in any case: only the member
  * knows what has been compacted.
  *
+ * A watcher whose client may have lost its permission falls behind like a slow one, until it has
+ * been authorized again (watch_access.c).
+ *
  * A very large revision arrives in parts, which are not kept.  They count as one batch: the
  * position stays, and the watchers concerned collect their events until the last part.
  *
@@ -25,7 +28,7 @@
 #include "protocol/protobuf.h"
 
 #define HISTORY_SESSIONS	2
-#define WAIT_MS				5000	/* for a change; then the stream asks again */
+#define WAIT_MS				1000	/* for a change; bounds the age of the access stamp */
 #define KEPT_BYTES			(16 * 1024 * 1024)
 #define RETRY_MS			100
 
@@ -157,6 +160,22 @@ next_ordinal(const PGresult *result)
 }
 
 static void
+note_access_stamp(const PGresult *result)
+{
+	access_note_stamp(result, PQntuples(result) - 1, CHANGE_PREV_KV);
+}
+
+/* Say whether a watcher must wait before it gets this revision, and if so, get it going. */
+static bool
+must_wait(Watcher *watcher, int64_t revision)
+{
+	if (revision <= access_limit(watcher))
+		return watcher_is_full(watcher);
+	access_hurry(watcher->stream);
+	return true;
+}
+
+static void
 cancel(Watcher *watcher, int64_t compact_revision)
 {
 	changes_leave(watcher);
@@ -199,19 +218,30 @@ has_key(const Watcher *watcher, const ProtobufField *key)
 		 key_compare(range->end, range->end_length, key->data, key->length) > 0);
 }
 
-/* Give a watcher what a result has for it. */
+/* Give a watcher what a result has for it, as far as it is authorized. */
 static void
 read_changes(Watcher *watcher, const PGresult *result, int64_t until)
 {
+	int64_t		limit = access_limit(watcher);
 	ProtobufField key;
 
+	if (limit <= watcher->position)
+		return;
 	for (int row = 0; row < PQntuples(result) - 1; row++)
 	{
 		int64_t		revision = result_bigint(result, row, CHANGE_REVISION);
 
-		if (revision > watcher->position && revision >= watcher->start &&
+		if (revision > watcher->position && revision >= watcher->start && revision <= limit &&
 			change_key(result, row, &key) && has_key(watcher, &key))
 			watcher_add(watcher, result, row);
+	}
+	if (limit <= until)
+	{
+		watcher->position = limit;
+		watcher->ordinal = 0;
+		set_held_bytes(watcher, 0);
+		watcher_flush(watcher, limit);
+		return;
 	}
 	watcher->position = until;
 	watcher->ordinal = next_ordinal(result);
@@ -244,6 +274,7 @@ on_history(void *context, PGresult *result)
 	watcher->state = WATCHER_BEHIND;
 	if (PQresultStatus(result) == PGRES_TUPLES_OK && PQntuples(result) > 0)
 	{
+		note_access_stamp(result);
 		read_changes(watcher, result, complete_until(result));
 		changes_resume(watcher);
 	}
@@ -282,7 +313,7 @@ changes_resume(Watcher *watcher)
 {
 	Batch	   *batch;
 
-	if (watcher->state != WATCHER_BEHIND || watcher_is_full(watcher))
+	if (watcher->state != WATCHER_BEHIND || must_wait(watcher, watcher->position + 1))
 		return;
 	if (watcher->ordinal != 0 ||
 		(watcher->position < position && (oldest == NULL || watcher->position < oldest->after)))
@@ -294,7 +325,7 @@ changes_resume(Watcher *watcher)
 	{
 		if (batch->until <= watcher->position)
 			continue;
-		if (watcher_is_full(watcher))
+		if (must_wait(watcher, batch->until))
 			return;
 		read_changes(watcher, batch->result, batch->until);
 	}
@@ -364,7 +395,7 @@ on_match(RangeNode *node, void *context)
 	if (watcher->batch != batch_number)
 	{
 		watcher->batch = batch_number;
-		watcher->is_skipping = watcher_is_full(watcher);
+		watcher->is_skipping = must_wait(watcher, INT64_MAX);
 		if (n_touched == touched_capacity)
 		{
 			Buffer		grown = {(uint8_t *) touched, n_touched * sizeof(Watcher *),
@@ -445,6 +476,7 @@ on_stream(void *context, PGresult *result)
 		bool		is_whole = part_revision == 0;
 
 		has_logged_error = false;
+		note_access_stamp(result);
 		distribute(result, until);
 		if (until > position && part_revision == 0)
 		{

@@ -29,7 +29,7 @@
 /* PostgreSQL would truncate a longer name. */
 #define MAX_ROLE_NAME		63
 
-#define REQUEST_SIZE		(ETCD_MAX_NAME + ETCD_MAX_PASSWORD + 2 * PROTOBUF_MAX_VARINT)
+#define REQUEST_SIZE		(ETCD_MAX_NAME + ETCD_MAX_PASSWORD + 3 * PROTOBUF_MAX_VARINT)
 
 struct Login
 {
@@ -135,6 +135,8 @@ encode_request(const Login *login, uint8_t *request)
 	end = protobuf_write_bytes(end, PB_AUTHENTICATE_NAME, login->name, strlen(login->name));
 	end = protobuf_write_bytes(end, PB_AUTHENTICATE_PASSWORD, login->password,
 							   strlen(login->password));
+	if (login->call != NULL && login->call->is_client_3_4)
+		end = protobuf_write_bytes(end, PB_AUTHENTICATE_IN_ADVANCE, "t", 1);
 	return (size_t) (end - request);
 }
 

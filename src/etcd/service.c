@@ -164,9 +164,9 @@ service_init(const char *conninfo, int n_sessions)
 /* -------------------------------------------------------------------- calls */
 
 bool
-service_is_busy(void)
+service_is_busy(const char *role)
 {
-	return session_pool_is_full(pool, NULL);
+	return session_pool_is_full(pool, role);
 }
 
 const char *
@@ -250,6 +250,14 @@ void
 service_ask(Call *call, const char *role, const char *method, const void *request, size_t length,
 			QueryDone done)
 {
+	service_ask_in(method_sharing(call->method, request, length), call, role, method, request,
+				   length, done);
+}
+
+void
+service_ask_in(Sharing sharing, Call *call, const char *role, const char *method,
+			   const void *request, size_t length, QueryDone done)
+{
 	if (session_pool_is_full(pool, role) || call->connection->n_unsent > MAX_UNSENT)
 	{
 		call_end(call, ETCD_RESOURCE_EXHAUSTED, ERROR_TOO_MANY_REQUESTS);
@@ -257,9 +265,8 @@ service_ask(Call *call, const char *role, const char *method, const void *reques
 	}
 	if (call->method->streaming == STREAMS_BOTH)
 		call->deadline = loop_now() + REQUEST_TIMEOUT_MS;
-	call->query = session_call(pool, method_sharing(call->method, request, length), role, method,
-							   request, length, call->deadline, done == NULL ? on_answer : done,
-							   call);
+	call->query = session_call(pool, sharing, role, method, request, length, call->deadline,
+							   done == NULL ? on_answer : done, call);
 }
 
 Query *

@@ -40,8 +40,12 @@ extern Query *service_ask_revision(QueryDone done, void *context);
 extern void service_ask(Call *call, const char *role, const char *method, const void *request,
 						size_t length, QueryDone done);
 
-/* Say whether more waits for the member than it can do: what is not urgent comes later. */
-extern bool service_is_busy(void);
+/* Do the same, in a given class instead of that of the call's method. */
+extern void service_ask_in(Sharing sharing, Call *call, const char *role, const char *method,
+						   const void *request, size_t length, QueryDone done);
+
+/* Say whether so many calls of a role wait that another one would be refused. */
+extern bool service_is_busy(const char *role);
 
 /* Note that the member has answered; return NULL, or the error, which is in *status. */
 extern const char *service_take_answer(Call *call, const PGresult *result, EtcdCode *status);

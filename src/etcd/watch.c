@@ -32,30 +32,11 @@
 
 #define MAX_WATCHERS		1000000
 
-/* What a client may watch is judged so often again, later the more watchers there are. */
-#define JUDGE_INTERVAL_MS	10000
-#define JUDGED_AT_ONCE		50
-#define JUDGE_PER_WATCHER_MS	2
+/* Streams that begin to be authorized again in one interval, unless an event waits for that. */
+#define PASSES_AT_ONCE		50
 
 /* The id in answers that are for no watcher, or for all. */
 #define NO_WATCHER			(-1)
-
-struct WatchStream
-{
-	WatchStream *previous;
-	WatchStream *next;
-	Call	   *call;
-	Watcher   **watchers;		/* in the order of their ids */
-	int			n_watchers;
-	int			capacity;
-	int64_t		next_id;
-	int64_t		notify_at;		/* the next notice of progress */
-	Watcher    *asked;			/* is judged by the member: it is to begin */
-	int64_t		judge_at;		/* when those that there are are judged again */
-	int64_t		judge_id;		/* which of them is the next */
-	Query	   *query;			/* for the revision that progress must reach */
-	int64_t		wanted_progress;	/* that revision, or 0 */
-};
 
 /* A WatchResponse but for its events. */
 typedef struct Response
@@ -83,6 +64,12 @@ watch_counts(void)
 			counts.behind += stream->watchers[i]->state == WATCHER_READING ||
 				stream->watchers[i]->state == WATCHER_BEHIND;
 	return counts;
+}
+
+int
+watch_count(void)
+{
+	return counts.watchers;
 }
 
 /* ------------------------------------------------------------------ answers */
@@ -209,9 +196,8 @@ watcher_cancel_compacted(Watcher *watcher, int64_t compact_revision)
 
 /* ----------------------------------------------------------- watchers by id */
 
-/* Return where a watcher of this id is, or would be. */
-static int
-find_place(const WatchStream *stream, int64_t id)
+int
+watch_find_place(const WatchStream *stream, int64_t id)
 {
 	int			low = 0,
 				high = stream->n_watchers;
@@ -231,7 +217,7 @@ find_place(const WatchStream *stream, int64_t id)
 static bool
 has_watcher(const WatchStream *stream, int64_t id)
 {
-	int			place = find_place(stream, id);
+	int			place = watch_find_place(stream, id);
 
 	return place < stream->n_watchers && stream->watchers[place]->id == id;
 }
@@ -239,7 +225,7 @@ has_watcher(const WatchStream *stream, int64_t id)
 static void
 add_watcher(WatchStream *stream, Watcher *watcher)
 {
-	int			place = find_place(stream, watcher->id);
+	int			place = watch_find_place(stream, watcher->id);
 
 	if (stream->n_watchers == stream->capacity)
 	{
@@ -428,10 +414,11 @@ on_judged(void *context, PGresult *result)
 		call->watch->asked = NULL;
 		if (error == NULL)
 			begin_watcher(watcher);
-		else if (status == ETCD_UNAVAILABLE)
+		else if (status == ETCD_UNAVAILABLE ||
+				 (call->watch->n_watchers > 0 && access_needs_login(status, error)))
 		{
 			free_watcher(watcher);
-			call_end(call, status, error);
+			call_end(call, ETCD_UNAVAILABLE, error);
 		}
 		else
 		{
@@ -447,30 +434,11 @@ on_judged(void *context, PGresult *result)
 	call_continue(call);
 }
 
-/* Ask the member whether the client may read what a watcher is about.  It may end the call. */
-static void
-judge_watcher(const Watcher *watcher, QueryDone done)
-{
-	const RangeNode *range = &watcher->range;
-	bool		is_single = range->end == range->key;
-	const void *end = is_single ? NULL : range->end == NULL ? "" : (const char *) range->end;
-	size_t		end_length = is_single ? 0 : range->end == NULL ? 1 : range->end_length;
-	Buffer		request = {0};
-	uint8_t    *to = buffer_reserve(&request, protobuf_bytes_size(1, range->key_length) +
-									protobuf_bytes_size(2, end_length));
-
-	to = protobuf_write_bytes(to, 1, range->key, range->key_length);
-	to = protobuf_write_bytes(to, 2, end, end_length);
-	service_ask(watcher->stream->call, watcher->stream->call->role, "Watch/Watch", request.data,
-				(size_t) (to - request.data), done);
-	buffer_free(&request);
-}
-
 static void
 create_watcher(WatchStream *stream, const ProtobufField *request)
 {
 	stream->asked = read_create_request(stream, request);
-	judge_watcher(stream->asked, on_judged);
+	access_ask(stream->asked, on_judged);
 }
 
 static void
@@ -483,59 +451,35 @@ remove_watcher(WatchStream *stream, int place)
 			sizeof(Watcher *) * (size_t) (stream->n_watchers - place));
 }
 
-/* End a watcher if its client may not read any more what it watches. */
-static void
-on_judged_again(void *context, PGresult *result)
+void
+watch_cancel_denied(WatchStream *stream, int first, int end)
 {
-	Call	   *call = context;
-	WatchStream *stream = call->watch;
-	EtcdCode	status;
-	const char *error = service_take_answer(call, result, &status);
+	Response	response = {
+		.revision = changes_position(),
+		.canceled = true,
+		.cancel_reason = ERROR_PERMISSION_DENIED
+	};
+	int			kept = first;
 
-	if (stream != NULL && status == ETCD_UNAUTHENTICATED)
+	for (int i = first; i < end; i++)
 	{
-		/* the token was revoked: clients come again by themselves, with a new one */
-		call_end(call, ETCD_UNAVAILABLE, error);
-	}
-	else if (stream != NULL)
-	{
-		Response	response = {
-			.revision = changes_position(),
-			.watch_id = stream->judge_id,
-			.canceled = true,
-			.cancel_reason = error
-		};
+		Watcher    *watcher = stream->watchers[i];
 
-		/* any other error says nothing of rights */
-		if ((status == ETCD_PERMISSION_DENIED || status == ETCD_INVALID_ARGUMENT) &&
-			has_watcher(stream, stream->judge_id))
+		if (!watcher->is_denied)
 		{
-			remove_watcher(stream, find_place(stream, stream->judge_id));
-			respond(stream, &response, NULL);
+			stream->watchers[kept++] = watcher;
+			continue;
 		}
-		stream->judge_id++;
+		response.watch_id = watcher->id;
+		respond(stream, &response, NULL);
+		free_watcher(watcher);
 	}
-	PQclear(result);
-	call_continue(call);
-}
-
-/* Judge the next watcher of a stream again, if it is time; false if nothing was asked. */
-static bool
-judge_again(WatchStream *stream)
-{
-	int			place = find_place(stream, stream->judge_id);
-
-	if (stream->judge_at > loop_now() || stream->call->query != NULL || service_is_busy())
-		return false;
-	if (place == stream->n_watchers)
-	{
-		stream->judge_id = INT64_MIN;
-		stream->judge_at = loop_now() + JUDGE_INTERVAL_MS + counts.watchers * JUDGE_PER_WATCHER_MS;
-		return false;
-	}
-	stream->judge_id = stream->watchers[place]->id;
-	judge_watcher(stream->watchers[place], on_judged_again);
-	return true;
+	if (kept == end)
+		return;
+	memmove(&stream->watchers[kept], &stream->watchers[end],
+			sizeof(Watcher *) * (size_t) (stream->n_watchers - end));
+	stream->n_watchers -= end - kept;
+	counts.watchers -= end - kept;
 }
 
 static void
@@ -548,7 +492,7 @@ cancel_watcher(WatchStream *stream, const ProtobufField *request)
 	response.watch_id = (int64_t) fields[1].value;
 	if (!has_watcher(stream, response.watch_id))
 		return;
-	remove_watcher(stream, find_place(stream, response.watch_id));
+	remove_watcher(stream, watch_find_place(stream, response.watch_id));
 	respond(stream, &response, NULL);
 }
 
@@ -633,7 +577,7 @@ static void
 check_streams(void)
 {
 	WatchStream *next;
-	int			n_judged = 0;
+	int			n_passes = 0;
 
 	for (WatchStream *stream = streams; stream != NULL; stream = next)
 	{
@@ -643,8 +587,8 @@ check_streams(void)
 		for (int i = 0; i < stream->n_watchers && changes_has_behind(); i++)
 			changes_resume(stream->watchers[i]);
 		answer_progress(stream);
-		if (n_judged < JUDGED_AT_ONCE)
-			n_judged += judge_again(stream);
+		if (n_passes < PASSES_AT_ONCE)
+			n_passes += access_tend(stream);
 	}
 }
 
@@ -661,8 +605,7 @@ open_stream(Call *call)
 		streams->previous = stream;
 	streams = stream;
 	schedule_notice(stream);
-	stream->judge_at = loop_now() + JUDGE_INTERVAL_MS;
-	stream->judge_id = INT64_MIN;
+	access_open(stream);
 	call->watch = stream;
 	counts.streams++;
 	return stream;
@@ -709,6 +652,7 @@ watch_close(WatchStream *stream)
 		free_watcher(stream->asked);
 	if (stream->query != NULL)
 		query_forget(stream->query);
+	access_close(stream);
 	want_progress(stream, 0);
 	if (stream->previous != NULL)
 		stream->previous->next = stream->next;

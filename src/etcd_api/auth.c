@@ -218,8 +218,7 @@ authorize_authenticate(const EtcdClient *client, const EtcdRequest *request)
 	Oid			login = GetSessionUserId();
 	const EtcdError *error;
 
-	if (client->role != GetUserId() || !has_bypassrls_privilege(client->role) ||
-		!OidIsValid(wanted))
+	if (client->role != GetUserId() || !has_bypassrls_privilege(GetUserId()) || !OidIsValid(wanted))
 		return &ETCD_DENIED;
 	error = client_check_can_act(name, wanted);
 	if (error != NULL || superuser_arg(login) || login == client_find_role(store_etcd_role))
@@ -288,7 +287,7 @@ authorize_renew_tokens(const EtcdClient *client, const EtcdRequest *request)
 void
 etcd_check_watch(const KeyRange *range)
 {
-	if (!key_policy_admits(GetUserId(), KEY_USE_READ, range ? range : &everything))
+	if (!key_policy_admits(GetUserId(), KEY_USE_READ, range))
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 				 errmsg("permission denied for these keys of the store"),

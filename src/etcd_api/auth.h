@@ -10,7 +10,7 @@
 
 #include "etcd_api/client.h"
 
-/* Raise an ERROR unless the current role may read a range; NULL: all keys. */
+/* Raise an ERROR unless the current role may read a range. */
 extern void etcd_check_watch(const KeyRange *range);
 
 extern EtcdAuthorize authorize_range;

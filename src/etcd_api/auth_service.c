@@ -89,6 +89,10 @@ password_matches(const char *name, Bytes password, Bytes verifier)
 /*
  * Log in an etcd user.  ETCD_DENIED tells store-etcd to have PostgreSQL check the password
  * of the role with that name instead.
+ *
+ * As in etcd, there are no tokens before "auth enable", and clients log in when that ends their
+ * streams.  Go clients of etcd 3.4 cannot: once told that auth is disabled, they never send a
+ * token.  store-etcd asks for theirs in advance.
  */
 const EtcdError *
 etcd_login(EtcdCall *call, StringInfo buf)
@@ -97,6 +101,7 @@ etcd_login(EtcdCall *call, StringInfo buf)
 	const char *name = to_string(request->name);
 	Snapshot	snapshot = current_snapshot(call);
 	bool		is_required = client_auth_is_required(snapshot);
+	bool		in_advance = request->extra.length > 0;
 	bool		is_role = OidIsValid(client_find_role(name));
 	AuthUser	user;
 	bool		is_user = auth_get_user(snapshot, request->name, &user);
@@ -104,7 +109,7 @@ etcd_login(EtcdCall *call, StringInfo buf)
 	etcd_close_view(call->view);
 	if (is_role && !(is_user && is_required))
 		return &ETCD_DENIED;
-	if (!is_required)
+	if (!is_required && !(in_advance && is_user))
 		return &NOT_ENABLED;
 	if (password_matches(name, request->argument, user.verifier))
 	{
@@ -119,6 +124,8 @@ etcd_login(EtcdCall *call, StringInfo buf)
 			 is_user ? errmsg("password authentication failed for etcd user \"%s\"", name) :
 			 errmsg("password authentication failed for an unknown etcd user"),
 			 errhidestmt(true), errhidecontext(true)));
+	if (!is_required)
+		return &NOT_ENABLED;
 	return is_user && user.verifier.length == 0 ? &NO_PASSWORD_USER : &LOGIN_FAILED;
 }
 

@@ -53,6 +53,8 @@ typedef struct Rows
 	EtcdView	view;			/* open while an answer has a rest */
 } Rows;
 
+static void carry_out(EtcdCall *calls, int n, EtcdView *view);
+
 /* Answer what can be answered here, and make the commands of the others. */
 static void
 perform_all(EtcdCall *calls, int n, EtcdView *view)
@@ -137,8 +139,7 @@ etcd_call(EtcdCall *call)
 {
 	EtcdView	view = {0};
 
-	perform_all(call, 1, &view);
-	submit_all(call, 1, take_or_raise);
+	carry_out(call, 1, &view);
 	return call->answer;
 }
 
@@ -262,24 +263,48 @@ call_arguments(FunctionCallInfo fcinfo, int *n)
 	return calls;
 }
 
-/*
- * Carry out calls.  One alone needs no subtransaction: its ERROR is the statement's.  So its
- * answer can be made while it is sent.
- */
 static void
-carry_out(EtcdCall *calls, int n, EtcdView *view)
+perform_and_submit(EtcdCall *calls, int n, EtcdView *view, bool is_alone)
 {
-	if (n == 1)
-	{
-		calls[0].in_parts = true;
+	if (is_alone)
 		perform_all(calls, n, view);
-	}
 	else if (n > 0 && !try_calls(calls, n))
 	{
 		for (int i = 0; i < n; i++)
 			(void) try_calls(&calls[i], 1);
 	}
-	submit_all(calls, n, n == 1 ? take_or_raise : take_answer_or_error);
+	submit_all(calls, n, is_alone ? take_or_raise : take_answer_or_error);
+}
+
+/*
+ * Carry out calls.  One alone needs no subtransaction: its ERROR is the statement's.
+ *
+ * Writes that the state machine refused because users or roles had changed are repeated.  They are
+ * then authorized after a barrier and carry no generation, so further changes cannot starve them.
+ */
+static void
+carry_out(EtcdCall *calls, int n, EtcdView *view)
+{
+	EtcdCall   *stale = NULL;
+	int			n_stale = 0;
+
+	perform_and_submit(calls, n, view, n == 1);
+	for (int i = 0; i < n; i++)
+	{
+		if (!calls[i].is_stale)
+			continue;
+		if (stale == NULL)
+			stale = palloc(n * sizeof(EtcdCall));
+		stale[n_stale++] = calls[i];
+	}
+	if (n_stale == 0)
+		return;
+	perform_and_submit(stale, n_stale, view, n == 1);
+	for (int i = 0; i < n; i++)
+	{
+		if (calls[i].is_stale)
+			calls[i].answer = (stale++)->answer;
+	}
 }
 
 /* Make the next row: an answer, or a part of one that is long. */
@@ -352,6 +377,10 @@ store_etcd_calls(PG_FUNCTION_ARGS)
 		rows->calls = call_arguments(fcinfo, &rows->n);
 		expression = ((ReturnSetInfo *) fcinfo->resultinfo)->econtext;
 		RegisterExprContextCallback(expression, end_early, PointerGetDatum(rows));
+
+		/* Without a subtransaction, an answer can be made while it is sent. */
+		if (rows->n == 1)
+			rows->calls[0].in_parts = true;
 		carry_out(rows->calls, rows->n, &rows->view);
 		MemoryContextSwitchTo(caller);
 	}

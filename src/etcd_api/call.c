@@ -199,6 +199,8 @@ call_write(EtcdCall *call, KeyMethod method, Bytes request)
 		return &ETCD_TOO_LARGE;
 	call->key_method = method;
 	command.key_request = request;
+	command.has_expected = call->generation != 0 && api_version() >= 3;
+	command.expected = call->generation;
 	initStringInfo(&call->command);
 	api_encode(&command, &call->command);
 	return NULL;
@@ -234,5 +236,6 @@ etcd_finish_write(EtcdCall *call, const Answer *answer)
 	message.length = answer->length - VARHDRSZ - KEY_ANSWER_MESSAGE;
 	error.code = (EtcdCode) data[KEY_ANSWER_CODE];
 	error.message = error.code == ETCD_OK ? NULL : pnstrdup(message.data, message.length);
+	call->is_stale = error.code != ETCD_OK && strcmp(error.message, ETCD_AUTH_CHANGED.message) == 0;
 	call->answer = etcd_make_answer(error.code == ETCD_OK ? NULL : &error, revision, message);
 }

@@ -72,6 +72,8 @@ typedef struct EtcdCall
 	AuthOp		auth_op;		/* of the method, if it has one */
 	const char *role;			/* its name, or a token; "": a client without credentials */
 	const EtcdClient *client;	/* who this is; set by etcd_perform() */
+	int64		generation;		/* that its command must find when applied; 0: any */
+	bool		is_stale;		/* it found another, and changed nothing */
 	EtcdView   *view;
 	StringInfoData command;		/* that it comes to, as the raft worker takes it */
 	KeyMethod	key_method;		/* of that command */
@@ -121,7 +123,7 @@ extern const EtcdError *call_write_record(EtcdCall *call, const char *section, B
  */
 extern Datum etcd_call(EtcdCall *call);
 
-/* Make the answer of what the apply worker says. */
+/* Make the answer of what the apply worker says, and set is_stale. */
 extern void etcd_finish_write(EtcdCall *call, const Answer *answer);
 
 /* Return the revision of the newest change applied here; at least 1. */

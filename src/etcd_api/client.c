@@ -114,12 +114,22 @@ identify_role(EtcdClient *client, const char *name, bool needs_login)
 	return client_check_can_act(name, client->role);
 }
 
+/* Note that a change to etcd's users, roles or "enabled" can change who the client is. */
+static void
+depend_on_auth_state(EtcdClient *client, Snapshot snapshot)
+{
+	if (client->generation == 0)
+		client->generation = auth_generation(auth_get_state(snapshot));
+}
+
 static const EtcdError *
 identify_anonymous(EtcdClient *client, Snapshot snapshot)
 {
+	if (store_etcd_anonymous_role[0] != '\0')
+		depend_on_auth_state(client, snapshot);
 	if (!client_auth_is_required(snapshot))
 		return identify_role(client, store_etcd_anonymous_role, false);
-	client->is_doubtful = store_etcd_anonymous_role[0] != '\0';
+	client->is_doubtful |= store_etcd_anonymous_role[0] != '\0';
 	return &ETCD_NO_USER;
 }
 
@@ -145,6 +155,7 @@ identify_user(EtcdClient *client, Snapshot snapshot, const char *name)
 	ListCell   *lc;
 
 	client->is_doubtful = true;
+	depend_on_auth_state(client, snapshot);
 	if (!client_is_endpoint_role(GetUserId()) ||
 		!auth_get_user(snapshot, bytes_from_string(name), &client->user))
 		return &ETCD_DENIED;
@@ -169,7 +180,10 @@ identify_token(EtcdClient *client, Snapshot snapshot, const char *token, bool wa
 
 	/* etcd ignores tokens while auth is disabled. */
 	if (token[0] == ETCD_TOKEN_OF_USER && !client_auth_is_required(snapshot))
+	{
+		client->is_doubtful = true;
 		return identify_anonymous(client, snapshot);
+	}
 	name = token_verify(snapshot, token, was_accepted);
 	if (name == NULL)
 	{
@@ -188,6 +202,8 @@ identify_certificate(EtcdClient *client, Snapshot snapshot, const char *name)
 {
 	AuthUser	user;
 
+	client->is_doubtful = true;
+	depend_on_auth_state(client, snapshot);
 	if (OidIsValid(client_find_role(name)) &&
 		!auth_get_user(snapshot, bytes_from_string(name), &user))
 		return identify_role(client, name, true);

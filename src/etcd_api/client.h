@@ -19,7 +19,8 @@ struct EtcdClient
 	const char *credentials;
 	const EtcdError *error;		/* why it is refused, or NULL */
 	bool		is_current;		/* identified after a barrier */
-	bool		is_doubtful;	/* replication lag could change the verdict */
+	bool		is_doubtful;	/* replication lag could be why it is refused */
+	int64		generation;		/* auth_generation() that it depends on; 0: none */
 
 	const char *name;
 	Oid			role;			/* InvalidOid for an etcd user, who has the rest: */

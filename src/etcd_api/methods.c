@@ -5,6 +5,12 @@
  *
  * A new unary RPC needs one row here, one in etcd/message.c, and its functions.
  *
+ * A call is authorized by this member's state, which may lack a change to users or roles that
+ * another member has acknowledged.  So a verdict that depends on them is confirmed against a state
+ * that is newer than the call.  A read does that after the barrier that it needs anyway.  A write
+ * carries the auth_generation() that authorized it, and the state machine refuses it at any
+ * other; batch.c then repeats the call after a barrier.
+ *
  * Copyright (c) 2026, store contributors
  *
  *-------------------------------------------------------------------------
@@ -24,6 +30,15 @@ typedef enum Exemption
 	EXEMPT_NOBODY
 } Exemption;
 
+/* How a successful authorization is confirmed. */
+typedef enum Confirmation
+{
+	CONFIRM_BY_BARRIER,
+	CONFIRM_WHEN_APPLIED,		/* by a barrier if the call makes no command after all */
+	CONFIRM_WITH_LEADER,		/* by a barrier, but etcd also serves it without a quorum */
+	CONFIRM_NEVER				/* it must not wait for the apply worker */
+} Confirmation;
+
 typedef struct EtcdMethod
 {
 	const char *name;
@@ -32,7 +47,9 @@ typedef struct EtcdMethod
 	EtcdExecute *execute;		/* NULL: the response is just a header */
 	bool		(*needs_space) (const EtcdRequest *request);	/* NULL: never */
 	Exemption	exempt;
-	bool		(*is_local) (const EtcdRequest *request);	/* needs no barrier; NULL: never */
+	Confirmation confirm;
+	bool		(*is_local) (const EtcdRequest *request);	/* CONFIRM_NEVER for this request */
+	bool		(*puts_with_lease) (const EtcdRequest *request);	/* NULL: never */
 	AuthOp		auth_op;		/* for etcd_auth_write() */
 } EtcdMethod;
 
@@ -97,13 +114,14 @@ always(const EtcdRequest *request)
 }
 
 static bool
-has_put(const KeyTxn *txn)
+has_put(const KeyTxn *txn, bool needs_lease)
 {
 	for (int i = 0; i < txn->n_success + txn->n_failure; i++)
 	{
 		const KeyOp *op = i < txn->n_success ? &txn->success[i] : &txn->failure[i - txn->n_success];
 
-		if (op->kind == KEY_OP_PUT || (op->kind == KEY_OP_TXN && has_put(op->u.txn)))
+		if (op->kind == KEY_OP_PUT ? !needs_lease || op->u.put.lease != 0 :
+			op->kind == KEY_OP_TXN && has_put(op->u.txn, needs_lease))
 			return true;
 	}
 	return false;
@@ -112,33 +130,53 @@ has_put(const KeyTxn *txn)
 static bool
 if_it_puts(const EtcdRequest *request)
 {
-	return has_put(&request->txn);
+	return has_put(&request->txn, false);
+}
+
+static bool
+put_has_lease(const EtcdRequest *request)
+{
+	return request->put.lease != 0;
+}
+
+static bool
+txn_has_lease(const EtcdRequest *request)
+{
+	return has_put(&request->txn, true);
 }
 
 static const EtcdMethod methods[] = {
 	{"KV/Range", decode_range, authorize_range, etcd_range, .is_local = is_serializable_range},
-	{"KV/Put", decode_put, authorize_put, etcd_put, always},
-	{"KV/Txn", decode_txn, authorize_txn, etcd_txn, if_it_puts, .is_local = is_serializable_txn},
-	{"KV/DeleteRange", decode_delete, authorize_delete, etcd_delete_range},
-	{"KV/Compact", decode_numbers, authorize_all, etcd_compact},
+	{"KV/Put", decode_put, authorize_put, etcd_put, always, .confirm = CONFIRM_WHEN_APPLIED,
+	.puts_with_lease = put_has_lease},
+	{"KV/Txn", decode_txn, authorize_txn, etcd_txn, if_it_puts, .confirm = CONFIRM_WHEN_APPLIED,
+	.is_local = is_serializable_txn, .puts_with_lease = txn_has_lease},
+	{"KV/DeleteRange", decode_delete, authorize_delete, etcd_delete_range,
+	.confirm = CONFIRM_WHEN_APPLIED},
+	{"KV/Compact", decode_numbers, authorize_all, etcd_compact, .confirm = CONFIRM_WHEN_APPLIED},
 
 	/* store-etcd runs the watcher once it is authorized. */
-	{"Watch/Watch", decode_watch, authorize_watch, NULL, .is_local = always},
+	{"Watch/Watch", decode_watch, authorize_watch, NULL, .confirm = CONFIRM_WITH_LEADER},
 
-	{"Lease/LeaseGrant", decode_numbers, authorize_grant, etcd_lease_grant, always},
+	{"Lease/LeaseGrant", decode_numbers, authorize_grant, etcd_lease_grant, always,
+	.confirm = CONFIRM_WHEN_APPLIED},
 	{"Lease/LeaseRevoke", decode_numbers, authorize_lease, etcd_lease_revoke},
 	{"Lease/LeaseKeepAlive", decode_numbers, authorize_lease, etcd_lease_keep_alive,
-	.is_local = always},
+	.confirm = CONFIRM_NEVER},
 	{"Lease/LeaseTimeToLive", decode_numbers, authorize_time_to_live, etcd_lease_time_to_live},
 	{"Lease/LeaseLeases", NULL, authorize_read_all, etcd_lease_list},
 
 	/* Clients discover the members before they log in. */
 	{"Cluster/MemberList", NULL, authorize_reader, etcd_member_list, NULL, EXEMPT_ANONYMOUS,
-	.is_local = always},
+	.confirm = CONFIRM_NEVER},
 
-	{"Maintenance/Status", NULL, authorize_reader, etcd_tell_status, .is_local = always},
-	{"Maintenance/Alarm", decode_numbers, authorize_alarm, etcd_alarm},
-	{"Maintenance/Defragment", NULL, authorize_all, NULL},	/* left to autovacuum */
+	{"Maintenance/Status", NULL, authorize_reader, etcd_tell_status, .confirm = CONFIRM_NEVER},
+	{"Maintenance/Alarm", decode_numbers, authorize_alarm, etcd_alarm,
+	.confirm = CONFIRM_WITH_LEADER},
+
+	/* Left to autovacuum. */
+	{"Maintenance/Defragment", NULL, authorize_all, NULL, .confirm = CONFIRM_WITH_LEADER},
+
 	{"Maintenance/Hash", NULL, authorize_read_all, etcd_hash},
 	{"Maintenance/HashKV", decode_numbers, authorize_read_all, etcd_hash_kv},
 	{"Maintenance/MoveLeader", decode_numbers, authorize_move_leader, etcd_move_leader, NULL,
@@ -179,6 +217,7 @@ static const EtcdMethod methods[] = {
 	{"Endpoint/Metrics", NULL, authorize_reader, etcd_metrics},
 	{"Endpoint/Login", decode_auth, authorize_login, etcd_login, NULL, EXEMPT_NOBODY},
 	{"Endpoint/RenewTokens", NULL, authorize_renew_tokens, etcd_renew_tokens},
+	{"Endpoint/Reauthorize", NULL, authorize_reader, etcd_reauthorize, .confirm = CONFIRM_NEVER},
 
 	/* For store.import(). */
 	{"Import/Note", NULL, authorize_all, etcd_note_import},
@@ -229,28 +268,58 @@ check_call(const EtcdMethod *method, EtcdCall *call)
 	return method->authorize ? method->authorize(client, &call->decoded) : &ETCD_DENIED;
 }
 
-/*
- * Admit a call, or return why it is refused.
- *
- * This member may not have applied a login, grant or revocation that another one has
- * acknowledged.  Verdicts that depend on those are confirmed after the batch's barrier.
- */
+/* Check a call again, after the batch's barrier. */
+static const EtcdError *
+confirm(const EtcdMethod *method, EtcdCall *call)
+{
+	(void) etcd_open_view(call->view, true);
+	return check_call(method, call);
+}
+
+/* Tell whether an authorized call needs a barrier before it is executed. */
+static bool
+needs_barrier(const EtcdMethod *method, const EtcdCall *call)
+{
+	if (method->confirm == CONFIRM_WITH_LEADER)
+		return status_copy()->leader != 0;
+
+	/* Joining a lease needs permission for the keys that it has, which no generation covers. */
+	if (call->client->is_user && !call->client->is_root && method->puts_with_lease != NULL &&
+		method->puts_with_lease(&call->decoded))
+		return true;
+
+	/* Before version 3, only clusters that use etcd's users pay for a barrier on each write. */
+	if (method->confirm == CONFIRM_WHEN_APPLIED)
+		return status_version() < 3 && call->client->generation != AUTH_FIRST_GENERATION;
+	return true;
+}
+
+/* Admit a call, or return why it is refused.  Sets call->generation if that is provisional. */
 static const EtcdError *
 admit(const EtcdMethod *method, EtcdCall *call)
 {
 	static const EtcdError unconfirmed = {ETCD_UNAVAILABLE, ERROR_TIMED_OUT};
-	const EtcdError *error = check_call(method, call);
+	const EtcdError *error;
 
-	if (call->client->is_current || !call->client->is_doubtful)
+	call->generation = 0;
+	if (call->is_stale)
+		return confirm(method, call);
+	error = check_call(method, call);
+	if (call->client->is_current ||
+		(error != NULL ? !call->client->is_doubtful : call->client->generation == 0))
 		return error;
-	if (error == NULL && method->is_local != NULL && method->is_local(&call->decoded))
-		return NULL;
 
 	/* Bad credentials must not make the batch's other calls wait for an election. */
-	if (error != NULL && status_copy()->leader == 0)
-		return &unconfirmed;
-	(void) etcd_open_view(call->view, true);
-	return check_call(method, call);
+	if (error != NULL)
+		return status_copy()->leader == 0 ? &unconfirmed : confirm(method, call);
+
+	if (method->confirm == CONFIRM_NEVER ||
+		(method->is_local != NULL && method->is_local(&call->decoded)))
+		return NULL;
+	if (needs_barrier(method, call))
+		return confirm(method, call);
+	call->generation = call->client->generation;
+	return NULL;
 }
 
 static const EtcdError *
@@ -284,6 +353,14 @@ etcd_perform(EtcdCall *call)
 	call->lease = NULL;
 	if (error == NULL)
 		error = execute(method, call);
+
+	/* A transaction that only read has passed a barrier, and will not reach the state machine. */
+	if (call->generation != 0 && call->command.len == 0 && call->view->is_linearizable)
+	{
+		const EtcdError *refusal = check_call(method, call);
+
+		error = refusal != NULL ? refusal : error;
+	}
 	if (error != NULL)
 		call->answer = etcd_make_answer(error, 0, call->request);
 }

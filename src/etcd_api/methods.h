@@ -36,6 +36,7 @@ extern void etcd_lease_finish(EtcdCall *calls, int n);
 
 /* watch.c */
 extern EtcdExecute etcd_note_import;
+extern EtcdExecute etcd_reauthorize;
 
 /* alarm.c */
 extern EtcdAuthorize authorize_alarm;

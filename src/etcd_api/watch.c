@@ -27,12 +27,14 @@
 #include "common/clock.h"
 #include "common/compat.h"
 #include "common/freed_memory.h"
+#include "common/hashfn.h"
 #include "etcd_api/methods.h"
 #include "executor/spi.h"
 #include "funcapi.h"
 #include "ipc/node_status.h"
 #include "ipc/recent_changes.h"
 #include "ipc/watchers.h"
+#include "miscadmin.h"
 #include "storage/cluster_data.h"
 #include "storage/event_history.h"
 #include "storage/key_request.h"
@@ -41,8 +43,10 @@
 #include "storage/segment_ring.h"
 #include "storage/table_writer.h"
 #include "utils/builtins.h"
+#include "utils/inval.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
+#include "utils/timestamp.h"
 
 STORE_FUNCTION(store_etcd_changes);
 
@@ -507,7 +511,7 @@ parse_arguments(FunctionCallInfo fcinfo, ChangesRequest *request)
 		request->key = PG_GETARG_DATUM(1);
 		request->has_end = key_range_limit(&range, &request->end);
 	}
-	etcd_check_watch(request->has_key ? &range : NULL);
+	etcd_check_watch(&range);
 	request->max_bytes = PG_ARGISNULL(3) ? 0 : PG_GETARG_INT32(3);
 	request->in_parts = request->max_bytes < 0;
 	if (request->in_parts)
@@ -520,6 +524,49 @@ parse_arguments(FunctionCallInfo fcinfo, ChangesRequest *request)
 		request->timeout_ms = api_interval_ms(PG_GETARG_INTERVAL_P(4), "timeout");
 	request->range = range;
 	request->is_feed = !request->has_key && request->timeout_ms > 0;
+}
+
+/* Hash what decides who can read which keys; see etcd_wire.h.  No part ever decreases. */
+static Datum
+access_stamp(void)
+{
+	Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());
+	uint64		parts[] = {
+		(uint64) MyProcPid, (uint64) MyStartTimestamp, (uint64) PgReloadTime,
+		pg_atomic_read_u64(&progress->epoch), key_policy_changes(),
+		(uint64) auth_generation(auth_get_state(snapshot))
+	};
+	uint64		stamp = hash_bytes_extended((const unsigned char *) parts, sizeof(parts), 0);
+
+	UnregisterSnapshot(snapshot);
+	return bytes_to_datum((Bytes) {(const char *) &stamp, sizeof(stamp)});
+}
+
+/* List those of a stream's ranges that its client can no longer read. */
+const EtcdError *
+etcd_reauthorize(EtcdCall *call, StringInfo buf)
+{
+	ProtobufReader reader = protobuf_reader(call->request.data, call->request.length);
+	ProtobufField field;
+	KeyRange	range = {.end = {"", 0}};
+	int64		position = 0;
+
+	if (client_is_unrestricted(call->client))
+		return NULL;
+	while (protobuf_next(&reader, &field))
+	{
+		CHECK_FOR_INTERRUPTS();
+		if (field.number == PB_RANGE_END)
+			range.end = field_bytes(&field);
+		if (field.number != PB_RANGE_KEY)
+			continue;
+		range.key = field_bytes(&field);
+		position++;
+		if (!client_may(call->client, KEY_USE_READ, &range))
+			response_number(buf, PB_REAUTHORIZE_DENIED, position);
+		range.end.length = 0;
+	}
+	return NULL;
 }
 
 Datum
@@ -552,7 +599,14 @@ store_etcd_changes(PG_FUNCTION_ARGS)
 		watchers_end();
 	}
 	PG_END_TRY();
+	if (request.in_parts)
+		values[3] = access_stamp();
+	isnull[3] = !request.in_parts;
 	owner_leave(&scope);
+
+	/* The grant may have been revoked during the wait. */
+	AcceptInvalidationMessages();
+	etcd_check_watch(&request.range);
 
 	values[0] = Int64GetDatum(complete);
 	values[2] = DirectFunctionCall1(int4send, Int32GetDatum(request.next_ordinal));

@@ -163,7 +163,8 @@ check_shape(const CommandHeader *header)
 
 	if (flags & ~COMMAND_FLAGS)
 		return "unknown flags in command";
-	if (!has_key(op) && flags != 0)
+	if (!has_key(op) && flags != 0 &&
+		!(op == COMMAND_KEYS && header->version >= 3 && flags == COMMAND_HAS_EXPECTED))
 		return "unexpected flags in command";
 	if (op == COMMAND_COMPARE ?
 		(flags & wants) == 0 || (flags & wants & ((flags & wants) - 1)) != 0 :
@@ -282,6 +283,8 @@ make_header(const Command *command, CommandHeader *header)
 uint8
 command_needs(const Command *command)
 {
+	if (command->op == COMMAND_KEYS && command->has_expected)
+		return 3;
 	return op_versions[command->op];
 }
 

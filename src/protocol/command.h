@@ -166,7 +166,8 @@ typedef struct Command
 	TimestampTz time;			/* of the proposer */
 	ResourceKey key;
 	bool		has_expected;
-	int64		expected;		/* resourceVersion the caller saw */
+	int64		expected;		/* resourceVersion the caller saw; KEYS, since
+								 * version 3: auth_generation() */
 	bool		has_uid;
 	pg_uuid_t	uid;			/* uid the caller saw */
 	bool		has_ttl;

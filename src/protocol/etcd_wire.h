@@ -44,6 +44,7 @@ typedef enum EtcdCode
 #define ERROR_TOO_LARGE			"etcdserver: request is too large"
 #define ERROR_TOO_MANY_REQUESTS	"etcdserver: too many requests"
 #define ERROR_PERMISSION_DENIED	"etcdserver: permission denied"
+#define ERROR_USER_EMPTY		"etcdserver: user name is empty"
 #define ERROR_AUTH_FAILED \
 	"etcdserver: authentication failed, invalid user ID or password"
 #define ERROR_COMPACTED			"etcdserver: mvcc: required revision has been compacted"
@@ -94,6 +95,15 @@ typedef enum EtcdCode
  * big-endian integer.  (No argument was added, so that it works with the SQL objects of 0.1.)
  */
 #define ETCD_CHANGES_FROM(ordinal)	(-1 - (ordinal))
+
+/*
+ * With such a max_bytes, the last row also has an access stamp in "prev_kv": 8 bytes, taken after
+ * the events were read.  If two stamps are equal, no client lost a permission between them.
+ * Stamps of different sessions always differ.  Release 0.2 sends none.
+ *
+ * Endpoint/Reauthorize takes ranges, each as an optional PB_RANGE_END and then a PB_RANGE_KEY.  It
+ * returns a PB_REAUTHORIZE_DENIED with the position, from 1, of each that the client cannot read.
+ */
 
 /* Protobuf field numbers that both programs use, as PB_<message>_<field>. */
 enum
@@ -153,8 +163,11 @@ enum
 
 	PB_AUTHENTICATE_NAME = 1,
 	PB_AUTHENTICATE_PASSWORD = 2,
+	PB_AUTHENTICATE_IN_ADVANCE = 3, /* Endpoint/Login only; any bytes; see etcd_login() */
 
 	PB_RENEW_TOKENS = 1,
+
+	PB_REAUTHORIZE_DENIED = 2,
 
 	PB_METRICS_TEXT = 2,
 };

@@ -116,6 +116,12 @@ auth_get_state(Snapshot snapshot)
 	};
 }
 
+int64
+auth_generation(AuthState state)
+{
+	return (int64) (2 * (uint64) state.revision + state.enabled);
+}
+
 static void
 put_state(const AuthState *state)
 {

@@ -86,6 +86,15 @@ extern bool auth_get_user(Snapshot snapshot, Bytes name, AuthUser *user);
 extern bool auth_get_role(Snapshot snapshot, Bytes name, List **permissions);
 extern bool auth_user_has_role(const AuthUser *user, Bytes role);
 
+/*
+ * Return a number that grows with every change to users, roles or "enabled".  etcd's revision
+ * does not count AuthEnable.  Commands of version 3 carry it, so it is part of their rules.
+ */
+extern int64 auth_generation(AuthState state);
+
+/* The generation of a cluster that has never had an etcd user or role. */
+#define AUTH_FIRST_GENERATION	2
+
 /* Append a list of AuthPermission as a repeated field of authpb.Permission. */
 extern void auth_append_permissions(StringInfo buf, int field, const List *permissions);
 

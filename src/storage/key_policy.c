@@ -18,6 +18,7 @@
 #include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
+#include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/rls.h"
@@ -242,4 +243,27 @@ key_policy_admits(Oid role, KeyUse use, const KeyRange *range)
 		admitted = admit(keys, role, *command, range == NULL ? NULL : &wanted);
 	table_close(keys, AccessShareLock);
 	return admitted;
+}
+
+static Oid	watched_table = InvalidOid;
+static uint64 table_changes = 0;
+
+static void
+count_table_change(Datum arg, Oid table)
+{
+	if (!OidIsValid(table) || table == watched_table)
+		table_changes++;
+}
+
+uint64
+key_policy_changes(void)
+{
+	Oid			table;
+
+	AcceptInvalidationMessages();
+	table = table_oid("keys");
+	if (!OidIsValid(watched_table))
+		CacheRegisterRelcacheCallback(count_table_change, (Datum) 0);
+	watched_table = table;
+	return table_changes + policy_catalog_changes();
 }

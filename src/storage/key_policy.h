@@ -35,6 +35,9 @@ extern bool key_policy_is_unrestricted(Oid role);
  */
 extern bool key_policy_admits(Oid role, KeyUse use, const KeyRange *range);
 
+/* Return a counter of this process that grows whenever these answers may have changed. */
+extern uint64 key_policy_changes(void);
+
 /* Collect ranges, and tell whether together they include all of another. */
 extern List *key_spans_add(List *spans, const KeyRange *range);
 extern bool key_spans_cover(const List *spans, const KeyRange *range);

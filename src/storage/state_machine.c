@@ -71,6 +71,7 @@ static struct
 	TableWriter *resources;
 	Relation	resources_key;
 	KeyStore   *keys;
+	int64		auth_generation;	/* 0 until needed */
 }			machine;
 
 /* Across batches. */
@@ -662,6 +663,18 @@ state_machine_apply_version(int version)
 		upgrade_keys(version);
 }
 
+/* Tell whether a request was authorized by users and roles that have changed since. */
+static bool
+is_authorization_stale(const Command *command)
+{
+	if (!command->has_expected)
+		return false;
+	Assert(command->version >= 3);
+	if (machine.auth_generation == 0)
+		machine.auth_generation = auth_generation(auth_get_state(SnapshotSelf));
+	return command->expected != machine.auth_generation;
+}
+
 /* Apply a request of etcd's API.  The answer: code, revision, and message or error text. */
 static void
 apply_keys(const Command *command, uint64 index, Outcome *outcome)
@@ -676,11 +689,15 @@ apply_keys(const Command *command, uint64 index, Outcome *outcome)
 	appendStringInfoSpaces(&answer, VARHDRSZ + KEY_ANSWER_MESSAGE);
 	key_store_begin_entry(keys, (int64) index, command);
 	revision = key_store_revision(keys);
-	if (command->key_method == KEY_AUTH && command->version >= 2)
+	if (is_authorization_stale(command))
+		error = &ETCD_AUTH_CHANGED;
+	else if (command->key_method == KEY_AUTH && command->version >= 2)
 		error = auth_apply(command->key_request, command->time);
 	else
 		error = key_request_execute(keys, (KeyMethod) command->key_method, command->key_request,
 									&answer, &revision, NULL);
+	if (command->key_method == KEY_AUTH || command->key_method == KEY_RECORD)
+		machine.auth_generation = 0;
 	if (error == NULL && key_store_answer_is_cut(keys))
 		error = &ETCD_ANSWER_TOO_LARGE;
 	if (error != NULL)
