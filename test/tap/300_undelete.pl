@@ -3,10 +3,10 @@
 use strict;
 use warnings;
 
-use IPC::Run;
 use KeyObjects;
 use StoreCluster;
 use Storectl qw(succeeds fails);
+use StorectlGuards qw(answer);
 use Test::More;
 
 my $cluster = StoreCluster->new(conf => 'store.etcd_max_txn_ops = 4');
@@ -21,21 +21,6 @@ sub undelete
 	my ($role, @arguments) = @_;
 
 	return [ qw(undelete -n shop --dsn), $node->connstr('postgres') . " user=$role", @arguments ];
-}
-
-# Run a query between the plan and its confirmation, and return the output.
-sub interleave
-{
-	my ($arguments, $query) = @_;
-	my ($in, $out) = ('', '');
-	my $prompt = IPC::Run::start([ 'storectl', @$arguments ], '<pty<', \$in, '>pty>', \$out,
-		IPC::Run::timeout($PostgreSQL::Test::Utils::timeout_default));
-
-	$prompt->pump until $out =~ /Continue\?/;
-	sql($query);
-	$in = "y\n";
-	$prompt->finish;
-	return $out;
 }
 
 sub collected
@@ -88,15 +73,6 @@ like(succeeds(undelete(qw(oncall ns/shop -y --at), $complete), 'and the rest of 
 	qr/ c .*skip: exists/, 'the plan skips live objects');
 is(sql($CONTENTS), $before, 'the states are those from before the deletion began');
 
-sql(q{SELECT store.put(object('Note', 'bare', name)) FROM unnest('{m,n,o}'::text[]) AS name});
-$complete = sql('SELECT now()');
-sql(q{SELECT store.delete(kind, name, namespace) FROM store.resources WHERE kind = 'Note';
-	SELECT put('/r/notes/bare/o', object('Note', 'bare', 'o'))});
-like(interleave(undelete(qw(oncall ns/bare --at), $complete),
-		q{SELECT store.put(object('Note', 'bare', 'm', '{"live": true}'))}),
-	qr{skipped Note/m.*Restored 1 of 2}s, 'contents without a Namespace, and a concurrent write');
-is(sql(q{SELECT name, object -> 'live' FROM store.resources WHERE kind = 'Note' ORDER BY 1}),
-	"m|true\nn|", 'live objects of both origins are kept');
 is(sql('SELECT bool_and(agrees) FROM store.verify()'), 't', 'all members agree');
 
 sql(<<'SQL');
@@ -116,8 +92,8 @@ SELECT del(convert_from(key, 'UTF8')) FROM store.keys;
 SQL
 fails(undelete(qw(oncall ns/shop)), 1, qr{several origins: /r, sql}, 'ambiguous origin');
 sql(q{SELECT store.grant_keys('oncall', 'write')});
-like(interleave(undelete(qw(oncall ns/shop --origin /r)),
-		q{SELECT put('/r/configmaps/shop/c3', object('ConfigMap', 'shop', 'c3'))}),
+like(answer(undelete(qw(oncall ns/shop --origin /r)), 'y',
+		sub { sql(q{SELECT put('/r/configmaps/shop/c3', object('ConfigMap', 'shop', 'c3'))}) }),
 	qr{maxSurge: Deployment/y;.*skipped ConfigMap/c3.*Restored 11 of 12}s,
 	'a rollout is reported, and a concurrent write does not stop the restore');
 is( sql(q{SELECT string_agg(name, ' ' ORDER BY name) FROM store.keys

@@ -1,0 +1,115 @@
+"""Guards against servers and races that need simulating.  Run by 356_guard_mirror_follow.pl."""
+
+import tempfile
+import unittest
+from argparse import Namespace
+from contextlib import nullcontext
+from pathlib import Path
+from unittest.mock import Mock, patch
+
+from storectl.commands import snapshot
+from storectl.database import Session
+from storectl.errors import CommandError
+from storectl.etcd import Etcd
+from storectl.etcd_messages import pb
+from storectl.mirror import cutover, feed
+from storectl.mirror.follower import Follower
+from storectl.mirror.target import Checkpoint, Conflict
+
+
+def kine_follower():
+    follower = Follower(Namespace(source="unix:///a.sock", prefix=b"/r/", relist=False), None)
+    follower.source = Mock(url="unix:///a.sock")
+    follower.source.header.return_value = pb.Header(cluster_id=0, revision=9)
+    state = Checkpoint(source="unix:///a.sock", source_prefix="/r/", revision=9)
+    follower.target = Mock(prefix=b"/r/", state=state)
+    return follower
+
+
+class Clock:
+    now = 0.0
+
+    def monotonic(self):
+        return self.now
+
+    def advance(self, seconds):
+        self.now += seconds
+
+
+class Guards(unittest.TestCase):
+    def test_kine_is_known_by_its_address(self):
+        follower = kine_follower()
+        follower.check_source()
+        follower.target.state.source = "unix:///b.sock"
+        self.assertRaisesRegex(CommandError, "different cluster", follower.check_source)
+
+    def test_mirror_created_meanwhile_is_not_claimed(self):
+        follower = kine_follower()
+        target = follower.target
+        target.value = b""
+        target.load = lambda: setattr(target, "value", b"{}")
+        self.assertRaises(Conflict, follower.claim, "following")
+        target.commit.assert_not_called()
+
+    def test_short_listing_deletes_nothing(self):
+        follower = kine_follower()
+        follower.source = Etcd("unix:///a.sock")
+        page = pb.RangeResponse(header={"revision": 9}, kvs=[{"key": b"/r/a"}], count=2)
+        follower.source.call = Mock(return_value=page)
+        follower.target.contents.return_value = {b"/r/b": None}
+        self.assertRaisesRegex(CommandError, "fewer than it counted", follower.relist)
+        added = [op for call in follower.target.add.call_args_list for op in call.args[0]]
+        self.assertEqual([op.HasField("delete") for op in added], [False])
+
+    def test_early_progress_notification_skips_no_event(self):
+        source = Mock()
+        source.header.return_value = pb.Header(revision=9)
+        source.call.return_value = pb.StatusResponse(version="3.5.12")
+        with patch.object(feed, "threading", Mock(Condition=feed.threading.Condition)):
+            watch = feed.Feed(source, b"/r/", 5)
+        watch.responses = [
+            pb.WatchResponse(header={"revision": 9}),
+            pb.WatchResponse(events=[{"kv": {"key": b"/r/a", "mod_revision": 7}}]),
+        ]
+        self.assertEqual([revision for revision, _ in watch.take()], [7])
+
+    def settle(self, *, write_at, is_past):
+        """Run the checks of a cutover on a simulated clock."""
+        clock, follower, watch = Clock(), kine_follower(), Mock(revision=9, trusts_progress=True)
+        follower.source.header = lambda _: pb.Header(revision=9 + (clock.now >= write_at))
+        follower.watch = lambda: nullcontext(watch)
+        follower.step = lambda _: [pb.Event(kv={"key": b"/r/leases/scheduler"})]
+        with patch.multiple(
+            cutover,
+            time=Mock(monotonic=clock.monotonic, sleep=clock.advance),
+            revisions=Mock(is_past=lambda *_: is_past),
+        ), patch.object(cutover.Cutover, "verify"):
+            return cutover.Cutover(follower).settle()
+
+    def test_cutover_waits_for_a_leader_election_write(self):
+        self.assertEqual(self.settle(write_at=60, is_past=True), 9)
+        with self.assertRaisesRegex(CommandError, "still writes"):
+            self.settle(write_at=2, is_past=True)
+
+    def test_cutover_does_not_let_revisions_decrease(self):
+        with self.assertRaisesRegex(CommandError, "could not advance"):
+            self.settle(write_at=60, is_past=False)
+
+    def test_announced_address_cannot_weaken_tls(self):
+        with patch("psycopg2.connect") as connect, patch.object(Session, "has_extension"):
+            Session({"sslmode": "verify-full"}).to_address("host=b sslmode=disable")
+        options = connect.call_args.kwargs
+        self.assertEqual((options["host"], options["sslmode"]), ("b", "verify-full"))
+
+    def test_incomplete_snapshot_replaces_no_file(self):
+        with tempfile.TemporaryDirectory() as directory:
+            path = Path(directory, "backup")
+            path.write_bytes(b"previous")
+            with patch.multiple(snapshot, connect=Mock(), download=lambda _: [b"STORESNP"]):
+                with self.assertRaisesRegex(CommandError, "truncated"):
+                    snapshot.save(Namespace(file=path))
+            self.assertEqual(path.read_bytes(), b"previous")
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -1,0 +1,60 @@
+# storectl init changes nothing in a directory or server that is not meant to become this member.
+
+use strict;
+use warnings;
+
+use File::Copy qw(copy);
+use PostgreSQL::Test::Cluster;
+use PostgreSQL::Test::Utils;
+use StoreCluster;
+use Storectl qw(succeeds);
+use StorectlGuards qw(refuses answer files overwrite);
+use Test::More;
+
+my $top = PostgreSQL::Test::Utils::tempdir;
+my $node = StoreCluster->server('old', conf => 'fsync = off');
+my $data = $node->data_dir;
+my $address = '127.0.0.1:' . $node->port . ':' . PostgreSQL::Test::Cluster::get_free_port();
+my @init = ('init', "$top/certs/a", '--timeout=0', '-D', $data);
+my $state = sub { files(glob("$data/*.conf"), "$data/store-certs", "$data/postmaster.pid") };
+
+succeeds([ 'certs', '-d', "$top/certs", "a=$address" ], 'certs');
+$node->safe_psql('postgres', 'CREATE TABLE mine ()');
+
+refuses($state, [ @init, \"y\n" ], 5, qr/existing server/, 'a server in use, without a terminal');
+my $before = $state->();
+like(answer([@init], ''), qr/not confirmed/, 'the default reply is no');
+is($state->(), $before, 'the default reply changes nothing');
+
+push @init, '--yes';
+refuses($state, [ @init, qw(-c work_mem=lots) ], 1, qr/work_mem/, 'a setting that is rejected');
+
+$node->safe_psql('postgres', 'ALTER SYSTEM SET ssl = off');
+refuses($state, [@init], 1, qr/overrides the setting ssl/, 'ALTER SYSTEM would disable TLS');
+$node->safe_psql('postgres', 'ALTER SYSTEM RESET ssl');
+
+overwrite("$data/standby.signal", '');
+refuses($state, [@init], 1, qr/is a standby/, 'a standby');
+unlink "$data/standby.signal" or die "unlink: $!";
+
+mkdir "$top/home" or die "mkdir: $!";
+overwrite("$top/home/notes", 'mine');
+refuses(sub { files($top) }, [ @init, '-D', "$top/home" ], 1, qr/neither empty/, 'other files');
+
+my $server = "$top/certs/a/server";
+copy("$server.key", "$top/key") or die "copy: $!";
+copy("$top/certs/a/client.key", "$server.key") or die "copy: $!";
+refuses($state, [@init], 1, qr/could not load the key/, 'a certificate with another key');
+copy("$top/key", "$server.key") or die "copy: $!";
+
+copy("$server.crt", "$top/crt") or die "copy: $!";
+system_or_bail(qw(openssl x509 -days 0 -in), "$top/crt", -signkey => "$server.key",
+	-out => "$server.crt");
+refuses($state, [@init], 1, qr/has expired/, 'an expired certificate');
+copy("$top/crt", "$server.crt") or die "copy: $!";
+
+$node->safe_psql('postgres', 'CREATE EXTENSION store');
+$node->safe_psql('postgres', 'SELECT store.barrier()');
+refuses($state, [@init], 1, qr/belongs to member "old"/, 'a member that was set up by hand');
+
+done_testing();

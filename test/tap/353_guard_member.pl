@@ -1,0 +1,74 @@
+# storectl member evicts no member, and wipes no server, by mistake.
+
+use strict;
+use warnings;
+
+use PostgreSQL::Test::Cluster;
+use PostgreSQL::Test::Utils;
+use StoreCluster;
+use Storectl qw(succeeds);
+use StorectlGuards qw(refuses);
+use Test::More;
+
+my $cluster = StoreCluster->new(nodes => 2, steady => 1, conf => 'fsync = off');
+my ($leader, $follower) = $cluster->nodes;
+my $unused = '127.0.0.1:' . PostgreSQL::Test::Cluster::get_free_port();
+local $ENV{PGPASSFILE} = $leader->basedir . '/passfile';
+
+sub sql { my ($node, $query) = @_; return $node->safe_psql('postgres', $query) }
+
+sub member
+{
+	my ($node, @arguments) = @_;
+
+	return [ '--dsn', $node->connstr('postgres') . ' user=peer', 'member', @arguments ];
+}
+
+sub members { return sql($leader, 'SELECT name, node_id FROM store.members ORDER BY 1') }
+
+sql($leader, q{CREATE ROLE oncall LOGIN; SELECT store.grant_admin('oncall')});
+my @oncall = ('--dsn', $leader->connstr('postgres') . ' user=oncall');
+refuses(\&members, member($leader, qw(remove node2)), 5, qr/will leave/, 'an unconfirmed remove');
+refuses(\&members, member($leader, qw(replace node2)), 5, qr/discarded/, 'an unconfirmed replace');
+refuses(\&members, member($leader, qw(remove node2 -y), @oncall),
+	1, qr/requires a superuser/, 'a role that could not finish the change');
+refuses(\&members, member($leader, qw(add -y), "node2=$unused"),
+	1, qr/exists at another address/, 'a name in use');
+refuses(\&members, member($leader, qw(replace -y), "node2=$unused"),
+	3, qr/connection to server/, 'a replacement that is not running');
+
+my $certs = PostgreSQL::Test::Utils::tempdir;
+succeeds([ 'certs', '-d', $certs, 'node1=127.0.0.1:' . $leader->port ], 'certs');
+refuses(\&members, member($leader, qw(replace -y --certs), "$certs/admin", "node2=$unused",
+		'--dsn', $leader->connstr('postgres') . ' user=peer sslmode=disable'),
+	2, qr/used twice/, 'a replacement that could get no certificates');
+
+sql($follower, q{CREATE ROLE local; SELECT store.grant_monitor('local')});
+refuses(sub { sql($follower, 'SELECT statement FROM store.export_access()') },
+	member($leader, qw(sync --from node1)), 5, qr/will be replaced/, 'an unconfirmed sync');
+
+# A server with a store of its own
+my $spare = StoreCluster->server('spare', conf => "fsync = off\nstore.node_name = 'spare'");
+my $address = '127.0.0.1:' . $spare->port;
+my $add = member($leader, qw(add --timeout), $PostgreSQL::Test::Utils::timeout_default,
+	"spare=$address");
+sql($spare, 'CREATE EXTENSION store; CREATE ROLE oncall');
+sql($spare, 'SELECT store.put(' . StoreCluster::configmap('mine', 1) . ')');
+my $both = sub { members() . sql($spare, 'SELECT object FROM store.resources') };
+
+refuses($both, member($leader, qw(replace -y), "node2=$address"),
+	1, qr/node_name "spare", not "node2"/, 'the address of another server');
+refuses($both, member($spare, qw(replace spare -y)), 3, qr/no member other/, 'the only member');
+refuses(sub { sql($spare, q{SELECT r FROM pg_roles r WHERE rolname = 'oncall'}) },
+	$add, 5, qr/existing roles .*: oncall/, 'a role of the same name');
+refuses($both, [ @$add, '-y' ], 1, qr/cannot join/, 'a server with data');
+
+sql($spare, 'DROP EXTENSION store');
+succeeds([ @$add, '-y' ], 'add');
+like(members(), qr/^spare/m, 'a new server joins instead of founding a cluster');
+succeeds(member($leader, qw(remove spare -y)), 'remove');
+ok($spare->poll_query_until('postgres', q{SELECT problem ~ 'was removed' FROM store.status}),
+	'the member learns of its removal');
+refuses($both, [ @$add, '-y' ], 1, qr/data of a former member/, 'a former member');
+
+done_testing();
