@@ -59,7 +59,8 @@ my @cases = (
 	[ "$everything; REVOKE SELECT ON store.events FROM r", q{origin => 'sql'} => 'some' ],
 	[ "$everything; REVOKE SELECT ON store.resources, store.events FROM r", q{} => 'none' ],
 	[ "$everything; REVOKE SELECT ON store.resources, store.events FROM r;"
-		  . 'GRANT SELECT (name) ON store.resources TO r', q{} => 'some' ],
+		  . 'GRANT SELECT (name) ON store.resources, store.events TO r',
+		q{origin => 'sql'} => 'some' ],
 	[ "$privileges; GRANT pg_read_all_data TO r", q{'Pod'} => 'none' ],
 	[ "$privileges; ALTER ROLE r BYPASSRLS", q{'Secret'} => 'all' ]);
 

@@ -273,6 +273,16 @@ sub check_refusals
 		sql(q{SELECT resource_version FROM store.objects WHERE name = 'before'}),
 		'the first payload names the previous event of its scope');
 
+	$tenant->query('UNLISTEN *');
+	put('unheard', $object);
+	flush();
+	try_listen($tenant, $channel);
+	put('again', $object);
+	flush();
+	is((heard($tenant))[0]{previous},
+		sql(q{SELECT resource_version FROM store.objects WHERE name = 'unheard'}),
+		'also after a time without listeners');
+
 	sql("SELECT store.revoke_read('tenant', $own)");
 	put('revoked', $object);
 	flush();
@@ -294,6 +304,19 @@ sub check_odd_objects
 	is_deeply([ map { "$_->{key}{name} " . ($_->{object}{data}{of} // '-') } heard($reader) ],
 		[ 'swapped Pod', 'swapped Pod', 'swapped -' ],
 		'neither a kind with a dot nor a Secret that replaces a Pod reaches readers of Pods');
+
+	# A delayed notify worker finds the new value in the key's next event.
+	my $worker = StoreCluster::poll('the notify worker to sleep', sub {
+		return sql(q{SELECT pid FROM pg_stat_activity
+			WHERE backend_type ~ 'store notify' AND wait_event_type = 'Extension'});
+	}) // croak 'no notify worker';
+	kill 'STOP', $worker;
+	put('late', [ '', $_, 'shop', '/registry' ], '/registry/pods/shop/late')
+	  for 'Pod', 'Secret', 'Secret';
+	kill 'CONT', $worker;
+	flush();
+	is_deeply([ map { $_->{object}{data}{of} // '-' } heard($reader) ], [ 'Pod', '-' ],
+		'nor does it when notifications are late');
 	return;
 }
 
