@@ -18,13 +18,13 @@ use PostgreSQL::Test::Utils;
 use StoreCluster;
 use Test::More;
 
-my $STORECTL_REFUSAL = qr/permission denied|requires a superuser|that this role can read/;
+my $STORECTL_REFUSAL = qr/permission denied|requires a superuser|this role can read/;
 
 # ----------------------------------------------------------------------------
 # The table
 # ----------------------------------------------------------------------------
 
-my (%sets, @roles, %internal, @rows, $fixture);
+my (%sets, @roles, %internal, @rows);
 
 sub expand
 {
@@ -53,8 +53,7 @@ sub read_table
 			}
 			else { croak "$head: invalid line \"$line\"" }
 		}
-		if ($head eq 'fixture') { $fixture = $row{run} }
-		elsif ($head =~ /^set (\w+) += (.+)/) { $sets{$1} = [ expand($2) ] }
+		if ($head =~ /^set (\w+) += (.+)/) { $sets{$1} = [ expand($2) ] }
 		elsif ($head =~ /^role (\w+)$/) { push @roles, { %row, name => $1 } }
 		elsif ($head =~ /^internal ([\w ]+): (.+)/)
 		{
@@ -109,11 +108,8 @@ $cluster->join_node($second, $node);
 $node->append_conf('postgresql.conf', "store.etcd_listen = '$etcd'");
 $node->reload;
 KeyObjects::install($node);
-$node->safe_psql('postgres', $fixture);
-$node->poll_query_until('postgres', q{SELECT programs = 1 FROM store.stat_etcd})
-  or croak 'the etcd endpoint does not start';
 
-my @objects = split /\n/, $node->safe_psql('postgres', 'SELECT name FROM fixture');
+my @objects = expand('objects');
 my %variables = (
 	dir => $directory,
 	etcd => $etcd,
@@ -148,6 +144,13 @@ sub as_owner
 	return $result->{output};
 }
 
+sub wait_until
+{
+	my ($query) = @_;
+
+	return StoreCluster::poll($query, sub { as_owner($query) eq 'True' });
+}
+
 # ----------------------------------------------------------------------------
 # The table names exactly the entry points that exist
 # ----------------------------------------------------------------------------
@@ -169,13 +172,14 @@ FROM pg_class WHERE relnamespace::regnamespace::text IN ('store', 'store_interna
 SQL
 
 # No catalog lists the forms of channels, so they come from the manual.
-my @channels = map { "LISTEN $_" }
-  uniq slurp_file("$FindBin::RealBin/../../doc/sql-api.md") =~
-  /`"(store\.[^"]*[A-Z]{4}[^"]*)"`/g, 'store';
+my ($notifications) =
+  slurp_file("$FindBin::RealBin/../../doc/sql-api.md") =~ /^### Notifications$(.*?)^#/ms;
+my @channels = map { 'LISTEN ' . tr/"//dr }
+  uniq $notifications =~ m{`(store|"store.+?"|store\.channel\([^)]+\)|/\w+|\[\w+\])`}g;
 my @entry_points = ((map { $_->[0] . $_->[1] } @catalog), @$commands, @channels);
 my (%has_row, @unknown);
 
-for my $entry (uniq map { $_->{entry} } @rows)
+for my $entry (grep { $_ ne 'setup' } uniq map { $_->{entry} } @rows)
 {
 	my ($name, $argument) = $entry =~ /^(.+?)(?:\((.+)\))?$/;
 	my $arguments = $argument ? qr/\(.*\b\Q$argument\E\b.*/ : qr/(?:\(.*)?/;
@@ -237,8 +241,7 @@ sub attempt
 	return $result if $row{entry} !~ /^LISTEN / || $result->{status};
 
 	my $revision = as_owner('SELECT write_fixture()');
-	StoreCluster::poll('the notifications',
-		sub { as_owner("SELECT notified_index >= $revision FROM store.status") eq 'True' });
+	wait_until("SELECT notified_index >= $revision FROM store.status");
 	$result = request(role => $role, sql => 'SELECT WHERE false');
 	$result->{output} .= request(role => $role, sql => 'UNLISTEN *')->{output};
 	return $result;
@@ -305,11 +308,17 @@ sub faults
 
 for my $row (@rows)
 {
-	my ($word) = $row->{entry} =~ /^(LISTEN|[^(]+)/;
+	my ($word) = lc($row->{entry}) =~ /^(listen|[^(]+)/;
 	my %outcome;
 
+	if ($row->{entry} eq 'setup')
+	{
+		as_owner($row->{run});
+		wait_until($row->{until}) if $row->{until};
+		next;
+	}
 	croak "$row->{entry} is not what its row runs"
-	  if $row->{run} && !any { index($row->{run}, $_) >= 0 } $word, '$entry';
+	  if $row->{run} && !any { index(lc $row->{run}, $_) >= 0 } $word, '$entry';
 	for my $allow (@{ $row->{allow} })
 	{
 		for my $name (expand($allow->[0]))
