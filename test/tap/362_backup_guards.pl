@@ -96,8 +96,10 @@ sub imports_uid
 {
 	my ($name, $role) = @_;
 
-	return sql($node, qq{SELECT object #>> '{metadata,uid}' = '$UID'
-		FROM store.import(@{[ exported($name, 1) ]})}, $role);
+	# A duplicate uid would stop the apply worker.
+	return outcome($node, qq{SET store.request_timeout = '15s';
+		SELECT object #>> '{metadata,uid}' = '$UID' FROM store.import(@{[ exported($name, 1) ]});
+		RESET store.request_timeout}, $role);
 }
 
 is(imports_uid('by-writer', 'writer'), 'f', 'a writer cannot choose a uid');
@@ -133,7 +135,7 @@ sql($node, $RECREATE);
 etcd_ok($node, 'Auth/UserAdd', 1 => 'only', 2 => 'password');
 refused('etcd users count as data', $HAS_DATA, $restore);
 
-sql($node, "$RECREATE; GRANT USAGE ON SCHEMA store TO writer;
+sql($node, "$RECREATE; ALTER ROLE writer BYPASSRLS; GRANT pg_read_all_data TO writer;
 	GRANT EXECUTE ON FUNCTION store.restore_snapshot TO writer");
 refused('only a superuser restores a snapshot', qr/\A42501/x, $restore, 'writer');
 my $corrupt = save('corrupt', slurp_file($file) =~ s/value/vague/rx);

@@ -1,10 +1,10 @@
-# Compaction keeps the history that a rule retains, and store.compact() removes everything up
-# to its revision and nothing after it.
+# Compaction, purge and lease expiry remove what is due and nothing else, and a watch never
+# silently misses what they have removed.
 
 use strict;
 use warnings;
 
-use Guards qw(server sql await disconnect configure);
+use Guards qw(server outcome sql await disconnect configure etcd_ok);
 use KeyObjects;
 use Test::More;
 
@@ -30,10 +30,22 @@ sub versions
 		FROM store.$table WHERE kind = '$kind'});
 }
 
+# Return the number of events that a watch of a key gets, or the error.
+sub watch
+{
+	my ($key, $after) = @_;
+
+	return outcome($node,
+		"SELECT count(deleted) FROM store_internal.etcd_changes($after, '$key', NULL, NULL, NULL)");
+}
+
 sql($node, 'CREATE EXTENSION store');
 KeyObjects::install($node);
 sql($node, q{SELECT store.retain('Kept', '1 day'), store.retain('Noisy', '1 day', '1kB');
 	SELECT put('/r/kepts/a/k', object('Kept', 'a', 'k'))});
+sql($node, q{SELECT put('quiet', ''::text), put('changed', ''::text), put('deleted', ''::text)});
+my $watched = sql($node, 'SELECT store.barrier()');
+sql($node, q{SELECT put('changed', 'first'::text), put('changed', 'second'::text), del('deleted')});
 my $second = write_versions('Kept', 1, 2);
 write_versions('Kept', 3, 4);
 write_versions('Other', 1, 2);
@@ -47,14 +59,37 @@ is(sql($node, 'SELECT count(*) FROM store.key_history'), 1, 'also of keys');
 is(versions('Other', 'event_history'), '', 'other kinds are compacted');
 is(versions('Noisy', 'event_history'), '5', 'a kind over its size limit loses its oldest events');
 
+is(watch('quiet', $watched), 0, 'a watch that has missed nothing resumes');
+like(watch($_, $watched), qr/compacted/x, "a watch of a $_ key does not") for qw(changed deleted);
+sql($node, q{SELECT store.import('{"key": "aw==", "value": "dg=="}')});
+like(watch('quiet', 1_000_000), qr/compacted/x, 'nor does a watch of the cluster before an import');
+
+sql($node, q{SELECT put('k', 'canary'::text), put('k', 'replaced'::text)});
+my $compacted = sql($node, 'SELECT max(mod_revision) FROM store.keys');
+etcd_ok($node, 'KV/Compact', 1 => \$compacted);
+is(sql($node, qq{SELECT count(deleted), count(prev_kv)
+		FROM store_internal.etcd_changes($compacted - 1, 'k', NULL, NULL, NULL)}),
+	'1|0', 'a watch gets no previous value from before the compaction');
+
 sql($node, "SELECT store.compact($second)");
 is(versions('Kept', 'retained_events'), '3 4', 'store.compact() ends retention up to its revision');
 
 # Start again, because a purge waits for the previous one.
-sql($node, 'DROP EXTENSION store CASCADE; CREATE EXTENSION store');
+sql($node, 'DROP SCHEMA public CASCADE; CREATE SCHEMA public;
+	DROP EXTENSION store; CREATE EXTENSION store');
+KeyObjects::install($node);
 my $replaced = write_versions('Secret', 'canary', 'replaced');
 write_versions('Secret', 'later', 'last');
 sql($node, "SELECT store.compact($replaced)");
+
+# Leases are examined in blocks, so many are needed for some to share one.
+sql($node, q{SELECT etcd('Lease/LeaseGrant',
+		array_agg(pb(1, CASE WHEN id <= 50 THEN 1 ELSE 3600 END) || pb(2, id)))
+	FROM generate_series(1, 550) AS id});
+await($node, 'lease expiry', 'SELECT count(*) = 0 FROM store.leases WHERE id <= 50');
+is(sql($node, 'SELECT FROM store.barrier(); SELECT count(*) FROM store.leases') + 0,
+	500, 'a lease does not expire before its TTL');
+
 await($node, 'the purge of the history',
 	q{SELECT count(*) = 0 FROM store.events_all AS e WHERE e::text ~ 'canary'});
 is(versions('Secret', 'events'), 'later last', 'the purge keeps later events');

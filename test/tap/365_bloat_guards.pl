@@ -5,6 +5,7 @@ use warnings;
 
 use EtcdSql;
 use Guards qw(server sql await disconnect configure);
+use PostgreSQL::Test::Cluster;
 use PostgreSQL::Test::Utils;
 use StoreCluster;
 use Test::More;
@@ -12,7 +13,8 @@ use Test::More;
 my $HEALTH = 'SELECT message FROM store.health()';
 my $REPORT = 'BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1';
 
-my $node = server('node', "store.max_bloat = 1MB\nstore.max_apply_delay = 1h");
+my $node = server('node', "store.max_bloat = 1MB\nstore.max_apply_delay = 1h",
+	allows_streaming => 1);
 
 # Replace a key, which leaves a dead row of the previous size.
 sub write_key
@@ -52,6 +54,15 @@ sub was_stopped
 	return scalar slurp_file($node->logfile) =~ /of\ process\ $holder->{pid}\n/x;
 }
 
+$node->backup('base');
+my $standby = PostgreSQL::Test::Cluster->new('standby');
+$standby->init_from_backup($node, 'base', has_streaming => 1);
+$standby->append_conf('postgresql.conf', 'hot_standby_feedback = on');
+$standby->start;
+sql($standby, $REPORT);
+await($node, 'the feedback', 'SELECT backend_xmin IS NOT NULL FROM pg_stat_replication');
+my $sender = { pid => sql($node, 'SELECT pid FROM pg_stat_replication') };
+
 sql($node, q{CREATE EXTENSION store;
 	CREATE TABLE slow AS SELECT generate_series(1, 100) AS i, repeat('x', 1000) AS filler;
 	INSERT INTO slow SELECT slow.* FROM slow, generate_series(1, 100)});
@@ -80,16 +91,17 @@ for (1 .. 3)
 ok(!was_stopped($old), 'a transaction over the limit continues for store.max_apply_delay');
 
 configure($node, 'store.max_apply_delay', '10ms');
-write_until('the cancellation', sub { was_stopped($old) });
-write_until('the end of that check', sub { sql($node, $HEALTH) !~ /process\ $old->{pid}\ /x });
+write_until('the termination',
+	sub { sql($node, "SELECT count(*) FROM pg_stat_activity WHERE pid = $old->{pid}") == 0 });
 ok(!was_stopped($recent), 'a query under the limit is not canceled');
 ok(!was_stopped($elsewhere), 'a transaction in another database is not stopped');
 ok(!was_stopped($vacuum), 'VACUUM is not canceled');
+ok(!was_stopped($sender), 'a standby is not disconnected');
 
 sql($node, "SELECT pg_advisory_unlock(1), pg_cancel_backend($vacuum->{pid})");
 like($recent->{session}->query_safe('SELECT 1'), qr/1/x, 'the query under the limit finishes');
 
 $old->{session}{run}->kill_kill;
 $_->{session}->quit for $recent, $elsewhere, $vacuum;
-disconnect($node);
+disconnect($node, $standby);
 done_testing();

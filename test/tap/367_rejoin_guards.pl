@@ -9,7 +9,8 @@ use PostgreSQL::Test::Utils;
 use StoreCluster;
 use Test::More;
 
-my @nodes = map { server($_, "store.node_name = $_", steady => 1) } qw(one two other);
+my @nodes = map { server($_, "store.node_name = $_\nstore.leader_lease = off", steady => 1) }
+  qw(one two other);
 my ($one, $two, $other) = @nodes;
 my %address = map { $_->name => StoreCluster->address($_) } @nodes;
 
@@ -33,7 +34,8 @@ sub refused
 
 sql($_, q{CREATE EXTENSION store; ALTER ROLE peer NOSUPERUSER; SELECT store.grant_peer('peer');
 	CREATE ROLE stranger; GRANT USAGE ON SCHEMA store, store_internal TO stranger;
-	GRANT EXECUTE ON FUNCTION store.rejoin, store_internal.raft_evict TO stranger})
+	GRANT EXECUTE ON FUNCTION store.rejoin TO stranger;
+	GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA store_internal TO stranger})
   for @nodes;
 sql($two, "SELECT store.join('$address{one}')");
 
@@ -58,6 +60,7 @@ sub evict
 	return "SELECT store_internal.raft_evict('$cluster', 'two', '$conninfo', '$instance')";
 }
 
+refused('only a peer probes', qr/\A42501/x, $one, 'SELECT store_internal.raft_probe()', 'stranger');
 refused('only a peer evicts', qr/\A42501/x, $one, evict(), 'stranger');
 refused('an eviction names its cluster', qr/\ARS503/x, $one, evict(cluster => $other));
 refused('an eviction comes from the node at its address',
@@ -75,6 +78,15 @@ sql($one, 'REVOKE EXECUTE ON FUNCTION store_internal.raft_evict FROM peer');
 refused('a member keeps its data until the leader has removed it',
 	qr/\A42501/x, $two, 'SELECT store.rejoin()');
 sql($one, q{SELECT store.grant_peer('peer')});
+
+# The leader cannot know whether the other member has elected another one.
+disconnect($two);
+$two->stop;
+like(outcome($one, q{SET store.request_timeout = '200ms';
+		SELECT store_internal.raft_lease(1, 60, true); RESET store.request_timeout}),
+	qr/\ARS503/x, 'a leader without a quorum renews no lease');
+$two->start;
+await($two, 'the restart', 'SELECT store.barrier() > 0');
 
 sql($two, 'SELECT store.leave()');
 sql($one, 'SELECT store.restore_as_new_cluster()');
