@@ -89,8 +89,16 @@ SELECT store_internal.etcd_call('Auth/UserGrantRole', E'\n\005alice\022\007edito
 SELECT store.retain('Gadget', '30 days');
 SELECT store.put(jsonb_build_object('apiVersion', 'v1', 'kind', 'Gadget',
 	'metadata', '{"name": "g"}'::jsonb, 'spec', i)) FROM generate_series(1, 3) AS i;
-SELECT store.compact(store.barrier());
 SQL
+
+	# Only automatic compaction retains events.
+	my $leader = $cluster->wait_for_leader;
+	sql($leader, q{ALTER SYSTEM SET store.history_retention = '1s'; SELECT pg_reload_conf()});
+	$node->poll_query_until('postgres', 'SELECT count(*) = 3 FROM store.retained_events')
+	  or croak 'the history is not compacted';
+	sql($leader, 'ALTER SYSTEM RESET store.history_retention');
+	$leader->restart;
+	$cluster->wait_ready($_) for $cluster->nodes;
 	like(sql($node, $USERS . $RETAINED), qr/\A(?:\(.*\n){5}Gadget\|30 days/, 'they are stored');
 	return;
 }
