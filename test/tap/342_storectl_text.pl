@@ -11,7 +11,7 @@ use Encode qw(decode);
 use JSON::PP;
 use KeyObjects;
 use StoreCluster;
-use Storectl qw(capture storectl succeeds fails);
+use Storectl qw(capture succeeds fails);
 use Test::More;
 
 my $node = StoreCluster->server('node', conf => 'fsync = off');

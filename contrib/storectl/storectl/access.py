@@ -92,8 +92,9 @@ def check_role_clashes(target: Session, wanted: list[Row], options: Namespace) -
 def differences(target: Session, wanted: Export) -> tuple[list[Row], list[Row]]:
     """Return the rows that the target lacks, and those to undo there.
 
-    During an upgrade, a grant consists of more privileges on the newer member.  That is no
-    difference, so only roles without any privilege on an older source lose theirs.
+    During an upgrade, a grant consists of more privileges on the newer member.  An older target
+    gets those whose objects it has.  With an older source, only roles that have no privilege
+    there lose theirs.
     """
     present = export(target)
     lacking = missing(wanted.rows, present.rows)

@@ -31,13 +31,11 @@ CHANGES = """
     WHERE api_group = %s ORDER BY resource_version, ordinal, type = 'ADDED', path COLLATE "C"
 """
 
-# The tables that hold states of objects, and the origin of their rows.
-STATE_TABLES = {
-    "store.resources": "'sql'",
-    "store.keys": "origin",
-    "store.state_history": "'sql'",
-    "store.key_history": "origin",
-}
+# The origin's column, and the tables of current and of past states.
+STATE_TABLES = (
+    ("'sql'", ("store.resources", "store.state_history")),
+    ("origin", ("store.keys", "store.key_history")),
+)
 VISIBLE = """
     SELECT true FROM {table} WHERE {origin} = coalesce(%s, {origin})
         AND (api_group, kind, coalesce(namespace, ''), name) = (%s, %s, %s, %s) LIMIT 1
@@ -78,12 +76,13 @@ def has_keys(session: Session, kind: str) -> bool:
 
 
 def is_visible(session: Session, target: Target, origin: str | None) -> bool:
-    """Tell whether the role sees any state of the object.  Older grants lack some views."""
+    """Tell whether the role sees any state of the object.  Grants of 0.2 lack some tables."""
     identity = (target.kind.group, target.kind.name, target.namespace, target.name)
     return any(
-        session.value("SELECT has_table_privilege(%s, 'SELECT')", table)
-        and session.value(VISIBLE.format(table=table, origin=column), origin, *identity)
-        for table, column in STATE_TABLES.items()
+        session.value(VISIBLE.format(table=table, origin=column), origin, *identity)
+        for column, tables in STATE_TABLES
+        if session.value("SELECT has_table_privilege(%s, 'SELECT')", tables[0])
+        for table in tables
     )
 
 
@@ -103,7 +102,7 @@ def run(options: Namespace) -> Exit:
         visibility.require()
     visibility.warn()
     if not (changes or visibility.is_complete or is_visible(session, target, options.origin)):
-        raise CommandError(f"this role sees neither {target} nor a change of it")
+        raise CommandError(f"found no state of {target} that this role can read")
     if options.json:
         print_document("[" + ",\n ".join(change["json"] for change in changes) + "]\n")
         return Exit.OK

@@ -140,8 +140,9 @@ def find_deletion(session: Session, target: Target, origin: str | None, since: s
         visibility = Visibility(session, target.scope(origin))
         visibility.require()
         visibility.warn()
+        seen = "" if visibility.is_complete else " that this role can read"
         raise CommandError(
-            f"found no deletion of {target}",
+            f"found no deletion of {target}{seen}",
             "It may be terminating, or have been deleted before the retained history."
             " To restore only the contents of a namespace, use --at.",
         )
