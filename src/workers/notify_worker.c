@@ -137,10 +137,16 @@ static struct
 #define SQL_EVENTS	"(" EVENTS_OF_SQL ") AS event"
 #define ALL_EVENTS	"(" EVENTS_OF_SQL " UNION ALL " EVENTS_OF_KEYS ") AS event"
 
-#define EVENTS_QUERY(events) \
+/* ALL_EVENTS without the objects, whose joins the planner does not remove. */
+#define ALL_IDENTITIES \
+	"(SELECT resource_version, api_group, kind, namespace, origin FROM " SQL_EVENTS " UNION ALL" \
+	" SELECT revision, api_group, kind, namespace, origin FROM store.key_events" \
+	" WHERE kind IS NOT NULL) AS event"
+
+#define EVENTS_QUERY(events, identities) \
 	"SELECT * FROM " events " WHERE resource_version > $1 AND resource_version <=" \
 	" (SELECT max(resource_version) FROM" \
-	" (SELECT resource_version FROM " events \
+	" (SELECT resource_version FROM " identities \
 	" WHERE resource_version > $1 AND resource_version <= $2" \
 	" ORDER BY resource_version LIMIT $3) AS batch)" \
 	" ORDER BY resource_version, ordinal"
@@ -164,10 +170,10 @@ prepare_plans(void)
 	if (worker.events_plan != NULL && worker.with_keys == with_keys)
 		return;
 	worker.with_keys = with_keys;
-	worker.events_plan = SPI_prepare(with_keys ? EVENTS_QUERY(ALL_EVENTS) :
-									 EVENTS_QUERY(SQL_EVENTS),
+	worker.events_plan = SPI_prepare(with_keys ? EVENTS_QUERY(ALL_EVENTS, ALL_IDENTITIES) :
+									 EVENTS_QUERY(SQL_EVENTS, SQL_EVENTS),
 									 lengthof(range_types), range_types);
-	worker.previous_plan = SPI_prepare(with_keys ? PREVIOUS_QUERY(ALL_EVENTS) :
+	worker.previous_plan = SPI_prepare(with_keys ? PREVIOUS_QUERY(ALL_IDENTITIES) :
 									   PREVIOUS_QUERY(SQL_EVENTS),
 									   lengthof(scope_types), scope_types);
 	if (worker.events_plan == NULL || worker.previous_plan == NULL ||

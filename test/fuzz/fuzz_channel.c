@@ -11,6 +11,17 @@
 
 #include "resource/channel.h"
 
+/* OpenSSL keeps what its first use allocates, and that must not be freed after an input. */
+__attribute__((constructor))
+static void
+initialize_openssl(void)
+{
+	Scope		hashed = {SOURCE_API, "no slash"};
+	char		name[NAMEDATALEN];
+
+	channel_name(&hashed, name);
+}
+
 /* A scoped name without hashes must be the name of the scope that authorizes it. */
 static void
 check_name(const char *text)
