@@ -6,6 +6,7 @@
  *		./watch 'host=a,b,c dbname=postgres connect_timeout=3' ConfigMap shop
  *
  * Prints a line for each change: its type, resource version, and name.
+ * The role needs store.grant_read() on that kind and namespace.
  *
  * All there is to it is one number.  "since" is the version up to which
  * everything was seen.  It moves only when a whole answer has arrived, and only

@@ -3,6 +3,7 @@
 
     ./watch.py 'host=a,b,c dbname=postgres connect_timeout=3' ConfigMap shop
 
+The role needs store.grant_read() on that kind and namespace.
 A kind that several groups have needs its own: ... Engine shop example.com/v1
 
 The loop is list, then watch: read all of them together with the resource

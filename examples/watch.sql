@@ -1,5 +1,5 @@
 -- Watch ConfigMaps from psql: first what is there, then each change as it
--- happens, until you press Ctrl-C.
+-- happens, until you press Ctrl-C.  The role needs store.grant_read() on them.
 --
 --     psql -f watch.sql -v namespace=shop
 --     psql -f watch.sql -v namespace=shop -v since=120    to go on behind 120
