@@ -26,7 +26,7 @@ my %FUNCTIONS = (
 	etcd_call => [ 'keys', q{'KV/Range', '\x0a0161'} ],
 	etcd_calls => [ 'keys', q{'{KV/Range}', '{"\\\\x0a0161"}', '{NULL}'} ],
 	etcd_changes => [ 'keys', '0' ],
-	decode => [ 'objects', q{'{}'} ],
+	decode => [ 'read', q{'{}'} ],
 	field => [ 'read', q{'{}', '{a}'} ],
 	field_index_ddl => [ 'grants', q{'Pod', '{a}'}, 'partly' ],
 	restore_as_new_cluster => [ 'superuser', '' ],
@@ -36,7 +36,7 @@ my %FUNCTIONS = (
 	(map { $_ => [ 'superuser', q{'role0', 'read'} ] } qw(grant_keys revoke_keys)),
 	key_condition => [ 'grants', q{'a', NULL} ],
 	object_condition => [ 'grants', q{'', 'Pod', '', '/registry'} ],
-	grant_monitor => [ 'warned', q{'role0'} ],
+	(map { $_ => [ 'warned', q{'role0'} ] } qw(grant_monitor revoke_monitor revoke_admin)),
 	set_policy => [ 'superuser', q{true, 'admin', 'role0'} ],
 	raft_receive => [ 'peer', q{'noise'} ],
 	raft_admit => [ 'peer', q{'a', 'host=127.0.0.1 port=1', 'b', 0} ],
@@ -53,7 +53,8 @@ my %FUNCTIONS = (
 	raft_bytes => [ 'identity', q{'{"a": 1}'} ],
 	raft_stream => [ 'peer', undef ],    # gives the connection away
 	sees_prefix => [ 'read', q{'/'} ], check_mirror_gaps => [ 'read', '0, 0, NULL' ],
-	grant_added => [ 'warned', q{'none', 'role0'} ],
+	(map { $_ => [ 'warned', q{'role0', 'none'} ] }
+		qw(grant_privileges revoke_privileges check_holder)),
 	find_garbage => [ 'garbage', q{'{}', 1, 0} ],
 	snapshot => [ 'read', '', 'partly' ], etcd_snapshot => [ 'keys', 'current_user', 'partly' ],
 	restore_snapshot => [ 'superuser', q{'missing', true} ],

@@ -272,7 +272,7 @@ my %LETS_CALL = (
 	read => [qw(read)],
 	write => [qw(read write lease)],
 	monitor => [qw(monitor)],
-	admin => [qw(read write lease monitor admin objects)],
+	admin => [qw(read write lease monitor admin)],
 	peer => [qw(peer identity)]);
 
 # The rights that come with store.grant_...()
@@ -283,12 +283,12 @@ sub allow_grant
 	my @tables = $grant eq 'peer' ?
 	  qw(raft_state raft_resources raft_events raft_keys raft_leases raft_key_events) : ();
 
-	push @tables, qw(resources events states) if $grant =~ /read|write|admin/;
+	push @tables, qw(resources events states keys key_events objects object_events object_states
+	  mirror_gaps) if $grant =~ /read|write|admin/;
 	push @tables, @{ $self->{views} } if $grant =~ /monitor|admin/;
 	push @tables, qw(retained_events retained_states retained_key_events event_history
 	  state_history key_history retention) if $grant =~ /read|write|admin|keys/;
 	push @tables, qw(member_config raft_cluster_data) if $grant eq 'peer';
-	push @tables, qw(keys key_events) if $grant eq 'admin';
 	$self->allow($role, 'store', ($grant =~ /peer|write|admin/ ? 'store_internal' : ()),
 		(map { "select $_" } @tables),
 		map { "call $_" } grep { $calls{ $self->{functions}{$_} } } keys %{ $self->{functions} });
