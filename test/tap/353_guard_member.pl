@@ -61,6 +61,10 @@ refuses($both, member($leader, qw(replace -y), "node2=$address"),
 refuses($both, member($spare, qw(replace spare -y)), 3, qr/no member other/, 'the only member');
 refuses(sub { sql($spare, q{SELECT r FROM pg_roles r WHERE rolname = 'oncall'}) },
 	$add, 5, qr/existing roles .*: oncall/, 'a role of the same name');
+sql($spare, 'ALTER ROLE oncall SUPERUSER');
+refuses(sub { sql($spare, q{SELECT r FROM pg_authid r WHERE rolname = 'oncall'}) },
+	[ @$add, '-y' ], 1, qr/superusers only on the target: oncall/, 'a superuser of the same name');
+sql($spare, 'ALTER ROLE oncall NOSUPERUSER');
 refuses($both, [ @$add, '-y' ], 1, qr/cannot join/, 'a server with data');
 
 sql($spare, 'DROP EXTENSION store');

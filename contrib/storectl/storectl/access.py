@@ -113,9 +113,19 @@ def differences(target: Session, wanted: Export) -> tuple[list[Row], list[Row]]:
     return lacking, surplus
 
 
+def check_superusers(target: Session, rows: list[Row]) -> None:
+    """A role chooses its own password, which must not become that of a superuser."""
+    names = [row["name"] for row in rows if row["kind"] == "role"]
+    query = "SELECT string_agg(rolname, ', ') FROM pg_roles WHERE rolname = ANY (%s) AND rolsuper"
+    if superusers := target.value(query, names):
+        hint = "Rename them, or give them the same SUPERUSER attribute on all members."
+        raise CommandError(f"these roles are superusers only on the target: {superusers}", hint)
+
+
 def copy(target: Session, wanted: Export, *, revoke: bool) -> None:
     """Within a transaction, add what the target lacks and optionally revoke the rest."""
     lacking, surplus = differences(target, wanted)
+    check_superusers(target, lacking)
     statements = [row["undo"] for row in surplus] if revoke else []
     statements += [row["statement"] for row in lacking]
     # One round trip, because changing a policy locks its table until the commit.
