@@ -464,6 +464,26 @@ test_noise(void)
 	(void) try_bytes(recode_jsonb, noise, length);
 }
 
+/* A request of etcd's API carries an auth generation only since version 3. */
+static void
+test_auth_generation(void)
+{
+	StringInfoData buf;
+	Command		decoded;
+	Command		command = {
+		.version = 3, .op = COMMAND_KEYS, .key_method = 1, .key_request = {"k", 1},
+		.has_expected = true, .expected = 7
+	};
+
+	initStringInfo(&buf);
+	command_encode(&buf, &command);
+	CHECK(command_needs(&command) == 3);
+	CHECK(command_decode(buf.data, buf.len, &decoded) == NULL);
+	CHECK(decoded.has_expected && decoded.expected == command.expected);
+	buf.data[0] = 2;
+	CHECK(command_decode(buf.data, buf.len, &decoded) != NULL);
+}
+
 int
 main(int argc, char **argv)
 {
@@ -473,6 +493,7 @@ main(int argc, char **argv)
 	printf("seed " UINT64_FORMAT "\n", seed);
 	pg_prng_seed(&prng, seed);
 
+	test_auth_generation();
 	for (i = 0; i < ROUNDS; i++)
 	{
 		test_command();
