@@ -45,15 +45,17 @@ sub refuses_pledge
 	return is(sql($node, $IDENTITY), $before, "$name: the identity is unchanged");
 }
 
-declare($one);
+declare($one, $two);
 sql($one, 'CREATE EXTENSION store');
+like(outcome($one, $GET), qr/\ARS503.*not\ joined/x, 'a declared node serves nothing on its own');
+
+declare($one);
 await($one, 'the founding', 'SELECT store.barrier() > 0');
 my $alone = sql($one, $MEMBERSHIP);
 refuses_pledge('a member does not pledge', qr/already\ a\ member/x, $one, membership => $alone);
 
 declare($one, $two);
 sql($one, $RECREATE);
-like(outcome($one, $GET), qr/\ARS503.*not\ joined/x, 'a declared node serves nothing on its own');
 sql($two, 'CREATE EXTENSION store');
 await($_, 'the founding', 'SELECT store.barrier() > 0') for $one, $two;
 sql($one, 'SELECT store.put(' . StoreCluster::configmap('old', 1) . ')');
@@ -62,8 +64,8 @@ my $both = sql($one, $MEMBERSHIP);
 
 # The founder loses its data.  The other member has no quorum, so it cannot be replaced.
 my $token = sql($one, "BEGIN; $RECREATE; SELECT cluster_id FROM store.raft_state; COMMIT");
-await($one, 'an attempt to join', qq{SELECT cluster_id <> '$token' OR state = 'leader'
-	OR problem ~ 'could not find a cluster' FROM store.status});
+await($one, 'an attempt to join', qq{SELECT r.cluster_id <> '$token' OR state = 'leader'
+	OR problem ~ 'could not find a cluster' FROM store.status, store.raft_state AS r});
 is(sql($one, 'SELECT cluster_id FROM store.raft_state'),
 	$token, 'the founder does not found again while another node has data');
 like(outcome($one, $GET), qr/\ARS503.*not\ joined/x, 'the empty founder serves nothing');
