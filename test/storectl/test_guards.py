@@ -5,10 +5,12 @@ import unittest
 from argparse import Namespace
 from contextlib import nullcontext
 from pathlib import Path
-from unittest.mock import Mock, patch
+from unittest.mock import MagicMock, Mock, call, patch
 
+from storectl import server, supervisor
 from storectl.commands import snapshot
 from storectl.database import Session
+from storectl.enrollment import Enrollment
 from storectl.errors import CommandError
 from storectl.etcd import Etcd
 from storectl.etcd_messages import pb
@@ -58,7 +60,7 @@ class Guards(unittest.TestCase):
         follower.source.call = Mock(return_value=page)
         follower.target.contents.return_value = {b"/r/b": None}
         self.assertRaisesRegex(CommandError, "fewer than it counted", follower.relist)
-        added = [op for call in follower.target.add.call_args_list for op in call.args[0]]
+        added = [op for each in follower.target.add.call_args_list for op in each.args[0]]
         self.assertEqual([op.HasField("delete") for op in added], [False])
 
     def test_early_progress_notification_skips_no_event(self):
@@ -109,6 +111,38 @@ class Guards(unittest.TestCase):
                 with self.assertRaisesRegex(CommandError, "truncated"):
                     snapshot.save(Namespace(file=path))
             self.assertEqual(path.read_bytes(), b"previous")
+
+    def test_root_writes_as_the_owner_of_the_server(self):
+        data = MagicMock(**{"stat.return_value.st_uid": 70})
+        system = Mock(getuid=lambda: 0, environ={})
+        with patch.multiple(server, os=system, pwd=Mock(), find_bindir=Mock(), Server=Mock()):
+            server.open_directory(data, None)
+        system.setresuid.assert_called_once_with(70, 70, 0)
+
+    def test_server_in_the_foreground_cannot_become_root_again(self):
+        with patch.object(supervisor, "os", Mock(getuid=lambda: 70)) as system:
+            supervisor.Supervisor(MagicMock(), "postgres")
+        self.assertEqual(system.mock_calls[0], call.setresuid(70, 70, 70))
+
+    def test_debian_cluster_keeps_its_files(self):
+        with tempfile.TemporaryDirectory() as directory:
+            names = {"PG_VERSION", "postgresql.conf", "pg_hba.conf", "pg_ident.conf"}
+            for name in names:
+                Path(directory, name).touch()
+            with patch.multiple(
+                server,
+                shutil=Mock(),
+                execute=lambda *_: f"15 main 5432 down postgres {directory} log",
+                open_directory=Mock(),
+                open_debian=Mock(),
+            ):
+                server.open_server(None, None, 5432)
+            self.assertEqual({path.name for path in Path(directory).iterdir()}, names)
+
+    def test_member_of_another_cluster_is_not_reported_ready(self):
+        own, donor = (Mock(**{"status.return_value": {"cluster_id": n}}) for n in (1, 2))
+        with self.assertRaisesRegex(CommandError, "another store"):
+            Enrollment.check_same_cluster(Mock(session=own, donor=donor))
 
 
 if __name__ == "__main__":

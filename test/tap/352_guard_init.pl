@@ -68,7 +68,8 @@ is((capture(qw(postgres -C fsync -D), $data))[1], "on\n", 'fsync is enforced');
 # An existing server joins.  The first prompt is about adopting it.
 sql(q{CREATE ROLE app LOGIN PASSWORD 'secret'; SELECT store.grant_read('app')});
 local $ENV{PGUSER} = 'postgres';
-my $node = StoreCluster->server('b', preload => 0);
+my $node = StoreCluster->server('b', preload => 0,
+	conf => q{shared_preload_libraries = 'auto_explain'});
 my $b_address = '127.0.0.1:' . $node->port . ':' . PostgreSQL::Test::Cluster::get_free_port();
 $node->safe_psql('postgres', 'CREATE ROLE app');
 succeeds([ 'certs', '-d', "$top/certs", "b=$b_address" ], 'a second member');
@@ -76,5 +77,7 @@ like(answer([ @init, "$top/certs/b", '-D', $node->data_dir, '--timeout=0' ], "y\
 	qr/existing roles .*: app.*not confirmed/s, 'a role of the same name');
 is($node->safe_psql('postgres', q{SELECT rolcanlogin FROM pg_roles WHERE rolname = 'app'}),
 	'f', 'the role is not taken over');
+is($node->safe_psql('postgres', 'SHOW shared_preload_libraries'),
+	'auto_explain,store', 'an adopted server keeps its libraries');
 
 done_testing();

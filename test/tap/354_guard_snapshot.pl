@@ -63,8 +63,9 @@ sql(q{ALTER ROLE peer SET log_statement = 'all';
 	ALTER ROLE peer SET log_min_duration_statement = 0});
 my @password = qw(read --password-stdin);
 succeeds([ @{ as(qw(peer grant app), @password) }, \"hunter2\n" ], 'grant with a password');
-fails([ @{ as(qw(peer grant pg_monitor), @password) }, \"hunter2\n" ], 1, qr/reserved/, 'an error');
 unlike(slurp_file($node->logfile), qr/hunter2|SCRAM-SHA-256\$/, 'no verifier is logged');
+fails([ @{ as(qw(peer grant pg_monitor), @password) }, \"hunter2\n" ], 1, qr/reserved/, 'an error');
+unlike(slurp_file($node->logfile), qr/hunter2|SCRAM-SHA-256\$/, 'not even after an error');
 my ($here, $there) =
   map { $_->safe_psql('postgres', q{SELECT rolpassword FROM pg_authid WHERE rolname = 'app'}) }
   $cluster->nodes;

@@ -72,7 +72,8 @@ sql(q{SELECT etcd('Lease/LeaseRevoke', ARRAY[pb(1, 7)])});
 succeeds([@cutover], 'cutover');
 sql(q{SELECT put('/blue/0', 'live'), put('/blue/new', 'live')});
 my $live = keys_of($node, '^/blue/');
-like(succeeds([ @cutover, qw(-y --relist) ], 'a restart'), qr/has been cut over/, 'is reported');
+like(succeeds([ @cutover, qw(-y --relist) ], 'a restart'), qr/has been cut over/,
+	'a finished mirror stays finished');
 is(keys_of($node, '^/blue/'), $live, 'a restart does not overwrite the migrated cluster');
 succeeds([qw(mirror --remove --origin=/blue --yes)], 'removal');
 is(keys_of($node, ''), $live, 'removal keeps the keys of the migrated cluster');
