@@ -50,7 +50,11 @@ SELECT op FROM store.admit('Secret', NULL);
 SET ROLE regress_steward;
 TRUNCATE seen;
 CREATE FUNCTION meddle(object jsonb) RETURNS jsonb LANGUAGE plpgsql AS $$
+DECLARE
+	stack text;
 BEGIN
+	GET DIAGNOSTICS stack = PG_CONTEXT;
+	INSERT INTO regress_steward.seen SELECT 'the call stack' WHERE stack ~ 'store.put';
 	EXECUTE object #>> '{data,v}';
 	RETURN object;
 END $$;
@@ -117,6 +121,8 @@ SELECT status, substring(message, 'roles can read.*') FROM store.health();
 REVOKE pg_read_server_files FROM regress_steward;
 ALTER ROLE regress_report BYPASSRLS;
 SELECT message ~ 'roles can read' AS names_roles FROM store.health();
+GRANT regress_report TO regress_steward;
+SELECT substring(message, 'row security: .*') AS indirect FROM store.health();
 
 SELECT count(store_internal.etcd_call(method, '\x0a01'::bytea || name))
 FROM unnest('{KV/DeleteRange, Auth/UserDelete}'::text[]) AS method,

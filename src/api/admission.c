@@ -144,8 +144,8 @@ check_owner_reads_secret(const KindRules *rules, const ResourceKey *key)
  *
  * The writer may have more privileges than the owner.  The call is then a security-restricted
  * operation, as for an index function: it cannot leave settings, temporary objects or deferred
- * triggers in the writer's session.  The writer's statement, which may contain other objects,
- * is hidden from current_query().
+ * triggers in the writer's session.  The writer's statements, which may contain other objects,
+ * are hidden from current_query() and from the call stack.
  */
 static Jsonb *
 call_function(const KindRules *rules, const ResourceKey *key, Jsonb *object, Jsonb *stored)
@@ -181,6 +181,8 @@ call_function(const KindRules *rules, const ResourceKey *key, Jsonb *object, Jso
 	debug_query_string = is_trusted ? statement : NULL;
 	PG_TRY();
 	{
+		if (!is_trusted)
+			error_context_stack = NULL; /* restored by PG_END_TRY() */
 		result = FunctionCallInvoke(fcinfo);
 	}
 	PG_FINALLY();

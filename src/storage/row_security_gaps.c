@@ -74,28 +74,42 @@ row_security_gaps_init(void)
 	set_rel_pathlist_hook = hide_toast;
 }
 
-/* Append the direct members of a role.  BYPASSRLS declares that a role may read everything. */
+/* Return a role and its direct and indirect members. */
+static List *
+role_and_members(Oid role)
+{
+	List	   *roles = list_make1_oid(role);
+
+	for (int next = 0; next < list_length(roles); next++)
+	{
+		CatCList   *grants = SearchSysCacheList1(AUTHMEMROLEMEM,
+												 ObjectIdGetDatum(list_nth_oid(roles, next)));
+
+		for (int i = 0; i < grants->n_members; i++)
+		{
+			HeapTuple	grant = &grants->members[i]->tuple;
+
+			roles = list_append_unique_oid(roles,
+										   ((Form_pg_auth_members) GETSTRUCT(grant))->member);
+		}
+		ReleaseSysCacheList(grants);
+	}
+	return roles;
+}
+
+/* Append the members of a role.  BYPASSRLS declares that a member may read everything. */
 static void
 append_members(StringInfo report, Oid role)
 {
-	CatCList   *grants = SearchSysCacheList1(AUTHMEMROLEMEM, ObjectIdGetDatum(role));
-	List	   *members = NIL;
+	List	   *roles = role_and_members(role);
 	ListCell   *lc;
 
-	for (int i = 0; i < grants->n_members; i++)
-	{
-		Oid			member = ((Form_pg_auth_members) GETSTRUCT(&grants->members[i]->tuple))->member;
-
-		if (!has_bypassrls_privilege(member))
-			members = list_append_unique_oid(members, member);
-	}
-	ReleaseSysCacheList(grants);
-
-	foreach(lc, members)
+	for_each_from(lc, roles, 1)
 	{
 		const char *name = GetUserNameFromId(lfirst_oid(lc), true);
 
-		if (name == NULL || report->len > MAX_REPORT_BYTES)
+		if (name == NULL || has_bypassrls_privilege(lfirst_oid(lc)) ||
+			report->len > MAX_REPORT_BYTES)
 			continue;
 		appendStringInfo(report, "%s\"%s\" (%s)", report->len > 0 ? ", " : "", name,
 						 GetUserNameFromId(role, false));
