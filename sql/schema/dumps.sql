@@ -18,40 +18,6 @@ SELECT pg_extension_config_dump('store.dumped_policies', $$WHERE false
 		AND pg_catalog.regexp_replace(i.relname,
 			'_(pkey|key|labels|expiry|owners|lease|object|role|by_time)$', '') <> t.relname$$);
 
-CREATE OR REPLACE FUNCTION store_internal.restore_policy()
-RETURNS trigger
-LANGUAGE plpgsql VOLATILE
-SET search_path = pg_catalog, pg_temp
-AS $$
-BEGIN
-	IF NOT EXISTS (SELECT FROM pg_policies
-		WHERE (schemaname, tablename, policyname) = ('store', NEW.tablename, NEW.policyname))
-	THEN
-		EXECUTE format('CREATE POLICY %I ON store.%I AS %s FOR %s TO %s', NEW.policyname,
-				NEW.tablename, NEW.permissive, NEW.cmd,
-				(SELECT string_agg(quote_ident(role), ', ') FROM unnest(NEW.roles) AS role))
-			|| coalesce(' USING (' || NEW.qual || ')', '')
-			|| coalesce(' WITH CHECK (' || NEW.with_check || ')', '');
-	END IF;
-	RETURN NULL;
-END
-$$;
-COMMENT ON FUNCTION store_internal.restore_policy IS
-	'makes a policy of a row of store.dumped_policies';
-
-CREATE OR REPLACE FUNCTION store_internal.restore_index()
-RETURNS trigger
-LANGUAGE plpgsql VOLATILE
-SET search_path = pg_catalog, pg_temp
-AS $$
-BEGIN
-	EXECUTE regexp_replace(NEW.qual, ' INDEX ', ' INDEX IF NOT EXISTS ');
-	RETURN NULL;
-END
-$$;
-COMMENT ON FUNCTION store_internal.restore_index IS
-	'creates the index of a row of store.dumped_policies, with the privileges of the caller';
-
 CREATE TRIGGER restore BEFORE INSERT ON store.dumped_policies
 	FOR EACH ROW EXECUTE FUNCTION store_internal.restore_policy();
 -- Triggers fire by name, so this one takes its rows away before "restore" sees them.

@@ -107,4 +107,22 @@ sql(q{SELECT store.revoke_read('viewer', namespace => 'shop')});
 is(rights()->{viewer}[0], '', 'what was restored can be revoked');
 is_deeply(rights()->{deployer}, $before->{deployer}, 'from one of the roles that have it');
 
+# Like a worker that starts, a session locks store.keys and then store.resources.
+my $worker = $node->background_psql('postgres');
+my $restore = $node->background_psql('postgres', on_error_stop => 0);
+$worker->query_safe('BEGIN; SELECT FROM store.keys');
+$restore->query_until(qr/started/, <<'SQL');
+\echo started
+INSERT INTO store.dumped_policies
+SELECT 'store', name, 'restored', 'PERMISSIVE', '{viewer}', 'SELECT', 'false', NULL
+FROM unnest('{resources, keys}'::name[]) AS name;
+SQL
+$node->poll_query_until('postgres',
+	q{SELECT count(*) > 0 FROM pg_locks WHERE relation = 'store.keys'::regclass AND NOT granted})
+  or die 'the restore does not wait';
+$worker->query_safe('SELECT FROM store.resources; COMMIT');
+is($restore->query(q{SELECT count(*) FROM pg_policies WHERE policyname = 'restored'}),
+	2, 'a restore does not deadlock');
+$_->quit for $worker, $restore;
+
 done_testing();
