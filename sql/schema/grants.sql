@@ -104,6 +104,26 @@ $$;
 COMMENT ON FUNCTION store_internal.key_condition IS
 	'the condition of policies for keys that begin like this, or for a range';
 
+-- Other roles keep their privileges, which show nothing without a policy and may serve custom ones.
+CREATE OR REPLACE FUNCTION store_internal.revoke_unbounded(role regrole)
+RETURNS void
+LANGUAGE sql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+	SELECT store_internal.revoke_privileges(role, VARIADIC array_agg(profile))
+	FROM (VALUES ('reader', '{resources, keys}'::name[], false),
+			('read', '{resources, keys}', false), ('write', '{resources}', true),
+			('read-keys', '{keys}', false), ('write-keys', '{keys}', true)
+		) AS need (profile, tables, writes)
+	WHERE (SELECT rolbypassrls FROM pg_roles WHERE oid = role)
+		AND NOT EXISTS (SELECT FROM pg_policy JOIN pg_class AS c ON c.oid = polrelid
+			WHERE relnamespace = 'store'::regnamespace AND relname = ANY (tables)
+				AND role = ANY (polroles) AND (polcmd <> 'r' OR NOT writes))
+	HAVING count(*) > 0
+$$;
+COMMENT ON FUNCTION store_internal.revoke_unbounded IS
+	'revoke the privileges of ended grants from a role with BYPASSRLS, which policies do not limit';
+
 CREATE OR REPLACE FUNCTION store.grant_read
 (
 	role regrole,
@@ -141,7 +161,8 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT store_internal.set_policy(false, 'read', role,
 		store_internal.object_condition(api_group, kind, namespace, origin),
-		origin IS DISTINCT FROM 'sql')
+		origin IS DISTINCT FROM 'sql');
+	SELECT store_internal.revoke_unbounded(role);
 $$;
 COMMENT ON FUNCTION store.revoke_read IS
 	'take back what store.grant_read() with these arguments granted';
@@ -178,7 +199,8 @@ LANGUAGE sql VOLATILE
 SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT store_internal.set_policy(false, 'write', role,
-		store_internal.object_condition(api_group, kind, namespace))
+		store_internal.object_condition(api_group, kind, namespace));
+	SELECT store_internal.revoke_unbounded(role);
 $$;
 COMMENT ON FUNCTION store.revoke_write IS
 	'take back what store.grant_write() with these arguments granted';
@@ -220,7 +242,8 @@ LANGUAGE sql VOLATILE
 SET search_path = pg_catalog, pg_temp
 AS $$
 	SELECT store_internal.set_policy(false, access, role,
-		store_internal.key_condition(key, range_end), true)
+		store_internal.key_condition(key, range_end), true);
+	SELECT store_internal.revoke_unbounded(role);
 $$;
 COMMENT ON FUNCTION store.revoke_keys IS
 	'take back what store.grant_keys() with these arguments granted';
@@ -301,7 +324,7 @@ BEGIN
 END
 $$;
 COMMENT ON FUNCTION store.revoke_admin IS
-	'revoke what store.grant_admin() granted; narrower grants of the role remain';
+	'revoke what store.grant_admin() granted, including writing and reading without a scope';
 
 CREATE OR REPLACE FUNCTION store.grant_peer(role regrole, member integer DEFAULT NULL)
 RETURNS void

@@ -44,6 +44,24 @@ SET ROLE regress_heir;
 EXECUTE abilities;
 RESET ROLE;
 
+-- No policy limits a role with BYPASSRLS, so it loses the privileges with its last grant.
+CREATE ROLE regress_bypass BYPASSRLS;
+PREPARE privileges AS SELECT has_table_privilege('regress_bypass', 'store.keys', 'SELECT') AS reads,
+	has_function_privilege('regress_bypass', 'store.put'::regproc, 'EXECUTE') AS writes,
+	has_table_privilege('regress_bypass', 'store.keys', 'INSERT') AS writes_keys;
+SELECT FROM store.grant_read('regress_bypass'), store.grant_write('regress_bypass', kind => 'A') a,
+	store.grant_write('regress_bypass', kind => 'B'), store.grant_keys('regress_bypass', 'write');
+SELECT FROM store.revoke_write('regress_bypass', kind => 'A');
+EXECUTE privileges;
+SELECT FROM store.revoke_write('regress_bypass', kind => 'B');
+EXECUTE privileges;
+SELECT FROM store.revoke_keys('regress_bypass', 'write');
+EXECUTE privileges;
+SELECT FROM store.revoke_read('regress_bypass');
+EXECUTE privileges;
+DROP OWNED BY regress_bypass;
+DROP ROLE regress_bypass;
+
 SELECT count(store.delete('Relic', 'r', namespace))
 FROM unnest('{kept, lost}'::text[]) AS namespace;
 DROP OWNED BY regress_keeper;

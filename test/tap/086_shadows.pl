@@ -239,6 +239,9 @@ my @calls = (
 		store.grant_keys('owner', 'write')},
 	q{SELECT store.revoke_keys('owner', 'write')},
 	q{SELECT store.revoke_read('owner'), store.revoke_write('owner', 'apps', 'Deployment', '')},
+	q{SELECT store.revoke_admin('owner'), store.grant_monitor('owner'),
+		store.revoke_monitor('owner')},
+	q{SELECT store.channel('', 'Pod'), store.read_access(), store_internal.lock_policy_tables()},
 	'SELECT store.health(), store.verify(), store.stat_reset()',
 	(   map { "SELECT * FROM store.$_" }
 		  qw(status members progress_copy stat_raft stat_peers stat_apply stat_requests stat_latency

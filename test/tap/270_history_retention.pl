@@ -238,6 +238,9 @@ END $$
 SQL
 
 set_default_retention(3600);
+
+# Values are sampled before ALTER EXTENSION UPDATE, or if a superuser asks for it.
+sql('ALTER TABLE store.resources ALTER object SET STATISTICS -1');
 sql(q{SELECT store.put(object('Secret', 'shop', 's', '{"v": "canary"}')); ANALYZE store.resources;
 	SELECT store.delete('Secret', 's', 'shop'), put('/r/secrets/shop/k', 'k8s:enc:x')});
 like(sql($LEAKS), qr/^events_\d .*key_events_\d pg_statistic raft_log.*retained_key_events/,

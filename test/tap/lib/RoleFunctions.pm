@@ -37,6 +37,7 @@ my %FUNCTIONS = (
 	key_condition => [ 'grants', q{'a', NULL} ],
 	object_condition => [ 'grants', q{'', 'Pod', '', '/registry'} ],
 	(map { $_ => [ 'warned', q{'role0'} ] } qw(grant_monitor revoke_monitor revoke_admin)),
+	revoke_unbounded => [ 'warned', q{'role0'} ], lock_policy_tables => [ 'warned', '' ],
 	set_policy => [ 'superuser', q{true, 'admin', 'role0'} ],
 	raft_receive => [ 'peer', q{'noise'} ],
 	raft_admit => [ 'peer', q{'a', 'host=127.0.0.1 port=1', 'b', 0} ],
