@@ -48,6 +48,7 @@ typedef struct Setting
 
 /* Defaults that are meant for users must not break internal sessions. */
 static const Setting session_defaults[] = {
+	{"role", "none"},
 	{"search_path", "pg_catalog, pg_temp"},
 	{"statement_timeout", "0"},
 	{"lock_timeout", "0"},

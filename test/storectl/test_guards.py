@@ -7,7 +7,7 @@ from contextlib import nullcontext
 from pathlib import Path
 from unittest.mock import MagicMock, Mock, call, patch
 
-from storectl import server, supervisor
+from storectl import configuration, server, supervisor
 from storectl.commands import snapshot
 from storectl.database import Session
 from storectl.enrollment import Enrollment
@@ -118,6 +118,33 @@ class Guards(unittest.TestCase):
         with patch.multiple(server, os=system, pwd=Mock(), find_bindir=Mock(), Server=Mock()):
             server.open_directory(data, None)
         system.setresuid.assert_called_once_with(70, 70, 0)
+
+    def test_data_directory_of_root_is_refused(self):
+        system = Mock(getuid=lambda: 0, environ={})
+        with patch.multiple(server, os=system, pwd=Mock()):
+            self.assertRaisesRegex(CommandError, "belong to root", server.become, 0)
+
+    def test_outer_mirror_is_refused(self):
+        follower = kine_follower()
+        follower.target.keys_between.return_value = [b"store/mirror:/r/inner/"]
+        follower.target.call.return_value.kvs = []
+        self.assertRaisesRegex(CommandError, "overlaps the mirror", follower.check_destination)
+
+    def test_interrupted_cutover_requires_a_relist(self):
+        follower = kine_follower()
+        follower.target.commit.side_effect = KeyboardInterrupt
+        step = cutover.Cutover(follower)
+        step.leased = {b"/r/a": 7}
+        with patch.multiple(step, ttl_of=lambda _: 60, grant=lambda _: {7: 7}):
+            self.assertRaises(KeyboardInterrupt, step.finish)
+        self.assertEqual(follower.target.state.revision, 0)
+
+    def test_rewriting_settings_keeps_every_include(self):
+        text = "include = 'a.conf'\nwork_mem = '1MB'\ninclude = 'b.conf'\n"
+        with tempfile.NamedTemporaryFile("w") as file:
+            print(text, file=file, flush=True)
+            settings = configuration.read_settings(Path(file.name))
+        self.assertEqual(configuration.format_settings(settings).decode().partition("\n")[2], text)
 
     def test_server_in_the_foreground_cannot_become_root_again(self):
         with patch.object(supervisor, "os", Mock(getuid=lambda: 70)) as system:

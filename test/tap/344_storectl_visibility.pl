@@ -6,6 +6,7 @@ use warnings;
 use FindBin;
 use lib "$FindBin::RealBin/lib";
 
+use IPC::Run;
 use KeyObjects;
 use PostgreSQL::Test::Utils;
 use StoreCluster;
@@ -77,5 +78,17 @@ for my $case (@CASES)
 my ($status, undef, $err) = capture("$FindBin::RealBin/../../contrib/kubernetes/manifests",
 	'--dsn', 'user=admin dbname=postgres', qw(print Secret));
 like("$status $err", qr/^1 manifests: permission denied to read Secret/, 'manifests print');
+
+my $output = '';
+my $watch = IPC::Run::start([qw(storectl --dsn user=tenant get cm -n shop --origin sql -w -o name)],
+	'<', \undef, '>&', \$output, IPC::Run::timeout($PostgreSQL::Test::Utils::timeout_default));
+$watch->pump until $output =~ m{configmap/a};
+$node->safe_psql('postgres', q{SELECT store.revoke_write('tenant', namespace => 'shop')});
+$watch->finish;
+like($watch->result . " $output", qr/^1 .*$DENIED ConfigMap/s, 'a watch ends with its grant');
+
+$node->safe_psql('postgres', 'ALTER DATABASE postgres SET role = tenant');
+like((capture(qw(storectl get secrets -n bank -o name)))[1],
+	qr{^secret/a$}, "the database's default role does not replace a superuser");
 
 done_testing();

@@ -1,4 +1,4 @@
-# The database's owner can choose neither the types nor the encoding of the endpoint's sessions.
+# The database's owner can choose neither types, encoding nor role for the endpoint's sessions.
 
 use strict;
 use warnings;
@@ -19,8 +19,11 @@ CREATE FUNCTION trap(bigint, integer) RETURNS boolean RETURN 1 / 0 = 1;
 CREATE OPERATOR > (FUNCTION = trap, LEFTARG = bigint, RIGHTARG = integer);
 ALTER DATABASE postgres SET search_path = public, pg_catalog;
 ALTER DATABASE postgres SET client_encoding = LATIN1;
+RESET ROLE; GRANT owner TO endpoint; SET ROLE owner;
+ALTER DATABASE postgres SET role = owner;
 SQL
 $node->restart;
+local $ENV{PGOPTIONS} = '-c role=none';    # for the sessions of this test
 $cluster->wait_ready($node);
 
 is($cluster->request($node, 'kv/put', { key => b64('a') })->{message},

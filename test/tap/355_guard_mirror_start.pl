@@ -30,6 +30,8 @@ refuses($state, [ @mirror, '--origin=/green' ], 1, qr/already has keys/, 'an occ
 refuses($state, [ @blue, '--prefix=/none/' ], 1, qr/has no keys/, 'an empty source');
 refuses($state, [qw(mirror --remove --yes --prefix=store/)], 2, qr/overlap/,
 	'a prefix that covers the checkpoints');
+refuses($state, [qw(mirror --remove --yes --prefix=store/mirror:/)], 2, qr/overlap/,
+	'a prefix among the checkpoints');
 refuses($state, [qw(mirror --remove --yes --origin=/green)], 1, qr/no mirror/, 'ordinary keys');
 $cluster->certify('stranger', issuer => '', is_ca => 1);
 refuses($state, [ @blue, '--from-ca', $cluster->file('stranger.crt') ],

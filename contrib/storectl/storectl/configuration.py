@@ -26,6 +26,7 @@ HEADER = '# Written by "storectl init", which keeps the settings that you add.\n
 INCLUDE = f"include '{SETTINGS_FILE}'".encode()
 SETTING = re.compile(r"^[ \t]*([\w.]+)[ \t=]+(?:'((?:[^'\\\n]|''|\\.)*)'|([^\s#']+))", re.M)
 ESCAPE = re.compile(rb"''|\\([0-7]{1,3})|\\(.)")
+DIRECTIVES = ("include", "include_if_exists", "include_dir")
 LETTER_ESCAPES = {"b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t"}
 HBA_BLOCK = re.compile(rb"^# BEGIN storectl\n.*?^# END storectl\n", re.M | re.S)
 STORE_WORKERS = 8
@@ -46,14 +47,22 @@ def unescape(quoted: str) -> str:
 
 
 def read_settings(path: Path) -> dict[str, str]:
+    """An include directive can be repeated, so its key is followed by a space and its file."""
     text = os.fsdecode(path.read_bytes()) if path.exists() else ""
-    return {name.lower(): bare or unescape(quoted) for name, quoted, bare in SETTING.findall(text)}
+    settings = {}
+    for name, quoted, bare in SETTING.findall(text):
+        name, value = name.lower(), bare or unescape(quoted)
+        settings[f"{name} {value}" if name in DIRECTIVES else name] = value
+    return settings
 
 
 def format_settings(settings: dict[str, str]) -> bytes:
     letters = {character: f"\\{letter}" for letter, character in LETTER_ESCAPES.items()}
     escapes = str.maketrans({"'": "''", "\\": "\\\\", **letters})
-    lines = (f"{name} = '{value.translate(escapes)}'\n" for name, value in settings.items())
+    lines = (
+        f"{key.partition(' ')[0]} = '{value.translate(escapes)}'\n"
+        for key, value in settings.items()
+    )
     return os.fsencode(HEADER + "".join(lines))
 
 

@@ -23,7 +23,10 @@ ADDRESS_OPTIONS = ("host", "hostaddr", "port", "dbname")
 # A database's owner chooses the defaults of these settings, also for a superuser's session.
 SETTINGS = """
     SET search_path = pg_catalog, pg_temp; SET quote_all_identifiers = off;
-    SET transform_null_equals = off
+    SET transform_null_equals = off;
+    SELECT set_config('role', 'none', false) FROM pg_db_role_setting, pg_database AS d
+    WHERE (setrole, setdatabase, datname) = (0, d.oid, current_database())
+        AND 'role=' || current_setting('role') = ANY (setconfig)
 """
 
 

@@ -52,6 +52,13 @@ class Visibility:
         scope, query = self.scope, "SELECT store.read_access(%s, %s, %s, %s)"
         return Access(self.session.value(query, scope.kind, scope.namespace, scope.group, origin))
 
+    def refresh(self) -> None:
+        """Report a revocation to a command that keeps running."""
+        before, self.access = self.access, self.ask(self.scope.origin)
+        if self.access is not before:
+            self.require()
+            self.warn()
+
     @property
     def is_complete(self) -> bool:
         return self.access is Access.ALL

@@ -186,6 +186,7 @@ def watch(query: Query, options: Namespace) -> NoReturn:
     while True:
         for event, item in query.changes():
             show(event, [item])
+        query.visibility.refresh()
 
 
 def run(options: Namespace) -> Exit:

@@ -10,7 +10,8 @@
 them.  "read" covers SQL resources, or the objects of API servers with --origin
 or --any-origin.  "read-keys" and "write-keys" apply to etcd keys.  A role from
 --create logs in with the certificate from "storectl certs --client ROLE".
-The command needs a superuser, and is safe to repeat.
+"admin" includes "monitor", "write" and "read --any-origin", and revoking it
+revokes those too.  The command needs a superuser, and is safe to repeat.
 """
 
 import getpass
