@@ -24,6 +24,13 @@ KUBERNETES_VERSION=1.34.3
 ETCD_VERSION=3.7.4
 KINE_VERSION=0.17.8
 
+# Unpacked instead of installed, because some would start a service.
+borrow_test_packages()
+{
+	borrow_packages "$WORKSHOP/borrowed" etcd-client libnss-wrapper pgbouncer prometheus \
+		prometheus-postgres-exporter python3-psycopg python3-typing-extensions
+}
+
 is_cached()
 {
 	[ -e "$STORE_CACHE/$1/.complete" ]
