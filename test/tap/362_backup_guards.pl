@@ -4,9 +4,10 @@
 use strict;
 use warnings;
 
-use Guards qw(server outcome sql await disconnect pb etcd_ok);
+use Guards qw(server outcome sql await disconnect configure start finish pb etcd_ok);
 use KeyObjects;
 use PostgreSQL::Test::Utils;
+use StoreCluster;
 use Test::More;
 
 my $DENIED = "\x07etcdserver: permission denied";
@@ -143,6 +144,23 @@ refused('a corrupt snapshot is not restored', qr/\AXX001/x,
 	"SELECT store.restore_snapshot('$corrupt')");
 sql($node, $restore);
 is(sql($node, q{SELECT encode(value, 'escape') FROM store.keys}), 'value', 'an intact one is');
+
+# The session finds the node empty, because a lock keeps a committed write from being applied.
+sql($node, $RECREATE);
+configure($node, 'store.max_apply_delay', '1h');
+my $applied = sql($node, 'SELECT store.barrier()');
+my $gate = $node->background_psql('postgres');
+
+$gate->query_safe('BEGIN; LOCK TABLE store.resources IN SHARE MODE');
+my $write = start($node, 'SELECT store.put(' . StoreCluster::configmap('late', 1) . ')');
+await($node, 'the commit', "SELECT commit_index > $applied FROM store.status");
+my $late = start($node, $restore);
+await($node, 'the request to restore', q{SELECT count(*) = 1 FROM pg_stat_activity
+	WHERE query ^@ 'SELECT store.restore_snapshot' AND wait_event_type = 'Extension'});
+$gate->quit;
+finish($write);
+like(finish($late), qr/no\ longer\ empty/x, 'a write after the first check stops a restore');
+is(sql($node, $NAMES), 'late', 'and is kept');
 
 disconnect($node);
 done_testing();

@@ -7,6 +7,7 @@ use warnings;
 use Guards qw(server outcome sql await disconnect configure etcd_ok);
 use KeyObjects;
 use Test::More;
+use Time::HiRes qw(clock_gettime CLOCK_MONOTONIC);
 
 my $node = server('node');
 
@@ -75,12 +76,30 @@ is(sql($node, qq{SELECT count(deleted), count(prev_kv)
 sql($node, "SELECT store.compact($second)");
 is(versions('Kept', 'retained_events'), '3 4', 'store.compact() ends retention up to its revision');
 
+# Among 200 random IDs, every bit but the lowest and the sign has both values.
+sql($node, q{SELECT etcd('Lease/LeaseGrant', array_agg(pb(1, 3600))) FROM generate_series(1, 200)});
+is(sql($node, 'SELECT to_hex(bit_or(id) # bit_and(id)) FROM store.leases'),
+	'7ffffffffffffffe', 'lease IDs do not follow from a counter or the time');
+
 # Start again, because a purge waits for the previous one.
 sql($node, 'DROP SCHEMA public CASCADE; CREATE SCHEMA public;
 	DROP EXTENSION store; CREATE EXTENSION store');
 KeyObjects::install($node);
-my $replaced = write_versions('Secret', 'canary', 'replaced');
+my $SAMPLED = q{SELECT count(*) > 0 FROM pg_statistic AS s WHERE s::text ~ 'canary'};
+
+# Values are sampled with the SQL objects of earlier releases, as they are after this change.
+sql($node, 'SET allow_system_table_mods = on;
+	ALTER TABLE store.resources ALTER object SET STATISTICS -1');
+write_versions($_, 'canary') for qw(Other Secret);
+is(sql($node, "ANALYZE store.resources; $SAMPLED"), 't', 'ANALYZE samples values');
+write_versions('Other', 'replaced');
+my $replaced = write_versions('Secret', 'replaced');
 write_versions('Secret', 'later', 'last');
+
+# An interrupted transfer of a Raft snapshot leaves rows like this one.
+sql($node, q{INSERT INTO store.raft_copied_cluster_data (section, name, value)
+	VALUES ('auth.user', 'user', 'canary'); RESET allow_system_table_mods});
+my $before_compaction = clock_gettime(CLOCK_MONOTONIC);
 sql($node, "SELECT store.compact($replaced)");
 
 # Leases are examined in blocks, so many are needed for some to share one.
@@ -91,11 +110,27 @@ await($node, 'lease expiry', 'SELECT count(*) = 0 FROM store.leases WHERE id <= 
 is(sql($node, 'SELECT FROM store.barrier(); SELECT count(*) FROM store.leases') + 0,
 	500, 'a lease does not expire before its TTL');
 
-await($node, 'the purge of the history',
-	q{SELECT count(*) = 0 FROM store.events_all AS e WHERE e::text ~ 'canary'});
+# The second candidate waits out the Lease, so the first sighting is older than its duration.
+sql($node, "SELECT store.lead('job', '$_', '1 s')") for qw(first second);
+$node->psql('postgres', q{SET statement_timeout = 500; SELECT store.lead('job', 'third', '1 s')},
+	stderr => \my $canceled);
+is(sql($node, q{SELECT store.get('Lease', 'job', 'default') #>> '{spec,holderIdentity}'}),
+	'second', 'each version of a Lease lasts for its whole duration');
+
+my $HISTORY_PURGED = q{SELECT count(*) = 0 FROM store.events_all AS e WHERE e::text ~ 'canary'};
+my $LOG_PURGED = q{SELECT count(*) = 0 FROM store.raft_log_0 WHERE position('canary' IN data) > 0};
+
+# This is a lower bound, which a slow machine cannot violate.
+await($node, 'the start of the purge', "SELECT ($HISTORY_PURGED) OR ($LOG_PURGED)");
+cmp_ok(clock_gettime(CLOCK_MONOTONIC) - $before_compaction, '>', 9,
+	'the purge leaves time for watches and followers');
+
+await($node, 'the purge of the history', $HISTORY_PURGED);
 is(versions('Secret', 'events'), 'later last', 'the purge keeps later events');
-await($node, 'the purge of the Raft log',
-	q{SELECT count(*) = 0 FROM store.raft_log_0 WHERE position('canary' IN data) > 0});
+await($node, 'the purge of the Raft log', $LOG_PURGED);
+await($node, 'the purge of the staging tables',
+	'SELECT count(*) = 0 FROM store.raft_copied_cluster_data');
+await($node, 'the purge of the statistics', "SELECT NOT ($SAMPLED)");
 
 disconnect($node);
 done_testing();

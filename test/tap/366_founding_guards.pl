@@ -4,6 +4,7 @@
 use strict;
 use warnings;
 
+use File::Copy qw(copy);
 use Guards qw(server outcome sql await disconnect configure);
 use StoreCluster;
 use Test::More;
@@ -85,6 +86,18 @@ is(pledge(@pledge), '', 'a correct pledge succeeds');
 configure($two, 'store.initial_cluster', '');
 sql($two, $RECREATE);
 like(outcome($two, $GET), qr/\ARS503.*not\ joined/x, 'a former member serves no empty store');
+
+# A copy of a data directory is recognized by its new control file.
+my $control = $two->data_dir . '/global/pg_control';
+
+$token = sql($two, 'SELECT cluster_id FROM store.raft_state');
+disconnect($two);
+$two->stop;
+copy($control, "$control.copy") or BAIL_OUT("copy: $!");
+rename "$control.copy", $control or BAIL_OUT("rename: $!");
+$two->start;
+ok(await($two, 'the new token of a clone', "SELECT cluster_id <> '$token' FROM store.raft_state"),
+	'a clone of an empty node does not share its token');
 
 disconnect($one, $two);
 done_testing();

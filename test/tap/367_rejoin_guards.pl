@@ -4,7 +4,8 @@
 use strict;
 use warnings;
 
-use Guards qw(server outcome sql await disconnect);
+use Guards qw(server outcome sql await disconnect configure start finish);
+use PostgreSQL::Test::Cluster;
 use PostgreSQL::Test::Utils;
 use StoreCluster;
 use Test::More;
@@ -85,14 +86,57 @@ $two->stop;
 like(outcome($one, q{SET store.request_timeout = '200ms';
 		SELECT store_internal.raft_lease(1, 60, true); RESET store.request_timeout}),
 	qr/\ARS503/x, 'a leader without a quorum renews no lease');
+$two->backup_fs_cold('copy');
 $two->start;
 await($two, 'the restart', 'SELECT store.barrier() > 0');
 
+my $clone = PostgreSQL::Test::Cluster->new('clone');
+$clone->init_from_backup($two, 'copy');
+$clone->append_conf('postgresql.conf', 'store.node_name = clone');
+$clone->start;
+is(outcome($clone, 'SELECT store.rejoin()'), '', 'a clone rejoins under its new name');
+is(sql($one, 'SELECT name FROM store.members ORDER BY 1'),
+	"clone\none\ntwo", 'and its original remains a member');
+sql($clone, 'SELECT store.leave()');
+disconnect($clone);
+$clone->stop;
+
 sql($two, 'SELECT store.leave()');
+configure($two, 'store.initial_cluster',
+	join ',', map { $_->name . '=127.0.0.1:' . $_->port } @nodes);
+refused('a node does not choose between two clusters',
+	qr/belong\ to\ different\ clusters/x, $two, 'SELECT store.rejoin()');
+configure($two, 'store.initial_cluster', '');
+
 sql($one, 'SELECT store.restore_as_new_cluster()');
 await($one, 'the new cluster', 'SELECT store.barrier() > 0');
 refused('a node joins another cluster only if that is named',
 	qr/different\ cluster/x, $two, 'SELECT store.rejoin()');
+
+# The snapshot of the reader holds up the reset, and the lock of the gate holds up catching up.
+my $GET = q{SET store.read_consistency = local; SELECT store.get('ConfigMap', 'one', 'default')};
+my ($reader, $gate) = map { $two->background_psql('postgres') } 1, 2;
+
+configure($two, 'store.max_apply_delay', '1h');
+$reader->query_safe('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1');
+$gate->query_safe('BEGIN; LOCK TABLE store.raft_copied_leases IN ACCESS SHARE MODE');
+my $rejoin = start($two, "SELECT store.rejoin('$address{one}')");
+
+StoreCluster::poll('the refusal of new requests',
+	sub { outcome($two, $GET) =~ /\ARS503.*not\ (?:joined|caught\ up)/x });
+is($reader->query_safe('SELECT name FROM store.resources'),
+	'one', 'a running transaction still finds the data');
+
+# A reset that had begun would now be waiting for the lock of the reader.
+is($two->safe_psql('postgres', q{SELECT count(*) FROM pg_locks
+		WHERE classid = 'pg_extension'::regclass AND mode = 'AccessExclusiveLock'}),
+	0, 'the reset has not begun');
+$reader->quit;
+
+await($two, 'the admission', 'SELECT leader IS NOT NULL FROM store.status');
+like(outcome($two, $GET), qr/\ARS503.*not\ caught\ up/x, 'it serves nothing while catching up');
+$gate->quit;
+unlike(finish($rejoin), qr/ERROR/x, 'the rejoin succeeds');
 
 disconnect(@nodes);
 done_testing();

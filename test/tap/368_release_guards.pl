@@ -6,6 +6,7 @@ use warnings;
 
 use Guards qw(server outcome sql await disconnect);
 use KeyObjects;
+use StoreCluster;
 use Test::More;
 
 my $node = server('node');
@@ -22,7 +23,32 @@ sql($node, qq{SELECT store.delete('Thing', 'owner', 'a');
 	SELECT put('/r/things/a/t', object('ConfigMap', 'a', 't'));
 	CREATE ROLE viewer; SELECT store.grant_read('viewer', origin => NULL)});
 
+# A member of release 0.1 would apply these differently, or not at all.
+my %needs_version_2 = (
+	'an alarm' => q{SELECT etcd('Maintenance/Alarm', ARRAY[pb(1, 1) || pb(2, 1) || pb(3, 1)])},
+	'a new etcd role' => q{SELECT etcd('Auth/RoleAdd', ARRAY[pb(1, 'role')])},
+	'a retention rule' => q{SELECT store.put('{"apiVersion": "schema.store/v1",
+		"kind": "HistoryRetention", "metadata": {"name": "Thing"}, "spec": {"seconds": 60}}')},
+	'a schema for a lowercase kind' =>
+	  q{SELECT store.register_schema('thing', 'example.com/v1', '{"type": "object"}')},
+	'an import of a lowercase kind' => q{SELECT store.import('{"apiVersion": "example.com/v1",
+		"kind": "thing", "metadata": {"name": "lower"}}')});
+
+like(outcome($node, $needs_version_2{$_}), qr/\A0A000:.*needs\ version\ 2/x,
+	"protocol version 1 refuses $_")
+  for sort keys %needs_version_2;
+
+# A second member keeps the protocol at version 1 after the update.
+my $laggard = server('laggard', 'store.node_name = laggard');
+
+sql($laggard, q{CREATE EXTENSION store VERSION '0.1'});
+sql($laggard, "SELECT store.join('@{[ StoreCluster->address($node) ]}')");
 sql($node, 'ALTER EXTENSION store UPDATE');
+like(outcome($node, q{SELECT store_internal.undelete(object('Thing', 'a', 'owner'))}),
+	qr/\A0A000:.*needs\ version\ 2/x, 'protocol version 1 refuses undelete');
+sql($laggard, 'SELECT store.leave()');
+disconnect($laggard);
+$laggard->stop;
 await($node, 'the new protocol version', 'SELECT protocol > 1 FROM store.status');
 
 # The collector decides on all dependents of an owner at once.

@@ -47,8 +47,11 @@ is($node->safe_psql('postgres', 'SHOW log_parameter_max_length',
 		connstr => $node->connstr('postgres') . ' user=app application_name=store-etcd'),
 	-1, 'an ordinary role cannot evade logging');
 
-$cluster->certify('prefixed', common_name => 'cert:app');
-is(get(as => 'prefixed'), 'no response', 'a common name cannot claim another kind of identity');
+for my $prefix (qw(cert token valid))
+{
+	$cluster->certify($prefix, common_name => "$prefix:app");
+	is(get(as => $prefix), 'no response', "a common name cannot start with $prefix:");
+}
 
 my $token = log_in('secret');
 is(get(as => '', token => $token), b64('canary'), 'a client with a password reads');

@@ -8,11 +8,13 @@ use warnings;
 
 use Carp;
 use Exporter qw(import);
+use IPC::Run;
 use List::Util qw(pairs);
+use PostgreSQL::Test::Utils;
 use StoreCluster;
 use Test::More;
 
-our @EXPORT_OK = qw(server outcome sql await disconnect configure pb etcd etcd_ok);
+our @EXPORT_OK = qw(server outcome sql await disconnect configure start finish pb etcd etcd_ok);
 
 my %sessions;
 
@@ -75,6 +77,26 @@ sub configure
 
 	sql($node, "ALTER SYSTEM SET $name = '$value'; SELECT pg_reload_conf()");
 	return await($node, $name, "SELECT current_setting('$name') = '$value'");
+}
+
+# Start a statement in a session of its own.
+sub start
+{
+	my ($node, $sql) = @_;
+	my $job = { messages => '' };
+
+	$job->{run} = IPC::Run::start([ 'psql', '-X', '-d', $node->connstr('postgres'), '-c', $sql ],
+		'>&', \$job->{messages}, IPC::Run::timeout($PostgreSQL::Test::Utils::timeout_default));
+	return $job;
+}
+
+# Wait for such a statement, and return its output and messages.
+sub finish
+{
+	my ($job) = @_;
+
+	$job->{run}->finish;
+	return $job->{messages};
 }
 
 sub varint
