@@ -79,7 +79,7 @@ sub begin
 sql(<<'SQL');
 CREATE DATABASE other;
 CREATE TABLE large AS SELECT generate_series(1, 200000);
-CREATE ROLE analyst;
+CREATE ROLE analyst BYPASSRLS;
 GRANT pg_read_all_data TO analyst;
 SQL
 $node->backup('base');
