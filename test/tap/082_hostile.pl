@@ -175,7 +175,7 @@ sub counted
 		"SELECT messages FROM store.stat_refused WHERE reason = '$reason'");
 }
 
-# All by which harm would show.
+# All by which harm would show.  The cluster worker comes and goes with each member check.
 sub state_of
 {
 	my ($node) = @_;
@@ -184,7 +184,7 @@ sub state_of
 		SELECT s.term, s.leader, s.problem, elections, leaders, pids
 		FROM store.status s, store.stat_raft, LATERAL (
 			SELECT string_agg(pid::text, ' ' ORDER BY backend_type) AS pids
-			FROM pg_stat_activity WHERE backend_type LIKE 'store % worker') AS workers});
+			FROM pg_stat_activity WHERE backend_type ~ '^store (raft|apply|notify) worker') AS workers});
 }
 
 $leader->safe_psql('postgres', 'CREATE ROLE nobody LOGIN');
