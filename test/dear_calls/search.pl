@@ -187,7 +187,7 @@ sub workers
 	{
 		my $rows = $node->safe_psql('postgres', q{
 			SELECT split_part(backend_type, ' ', 2), pid FROM pg_stat_activity
-			WHERE backend_type LIKE 'store % worker' ORDER BY 1});
+			WHERE backend_type ~ '^store (raft|apply|notify) worker' ORDER BY 1});
 
 		push @workers, map { { node => $node, name => $_->[0], pid => $_->[1] } }
 		  map { [ split /\|/ ] } split /\n/, $rows;

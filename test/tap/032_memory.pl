@@ -19,7 +19,7 @@ my %pid;
 StoreCluster::poll('all workers', sub {
 	%pid = map { split /\|/ } split /\n/, $node->safe_psql('postgres',
 		q{SELECT split_part(backend_type, ' ', 2), pid FROM pg_stat_activity
-			WHERE backend_type LIKE 'store % worker'});
+			WHERE backend_type ~ '^store (raft|apply|notify) worker'});
 	return keys %pid == 3;
 });
 

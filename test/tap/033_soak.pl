@@ -119,7 +119,7 @@ sub memory
 	{
 		my $workers = $node->safe_psql('postgres', q{
 			SELECT backend_type, pid FROM pg_stat_activity
-			WHERE backend_type LIKE 'store % worker'});
+			WHERE backend_type ~ '^store (raft|apply|notify) worker'});
 
 		for (split /\n/, $workers)
 		{

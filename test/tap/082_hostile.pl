@@ -184,7 +184,8 @@ sub state_of
 		SELECT s.term, s.leader, s.problem, elections, leaders, pids
 		FROM store.status s, store.stat_raft, LATERAL (
 			SELECT string_agg(pid::text, ' ' ORDER BY backend_type) AS pids
-			FROM pg_stat_activity WHERE backend_type ~ '^store (raft|apply|notify) worker') AS workers});
+			FROM pg_stat_activity
+			WHERE backend_type ~ '^store (raft|apply|notify) worker') AS workers});
 }
 
 $leader->safe_psql('postgres', 'CREATE ROLE nobody LOGIN');
