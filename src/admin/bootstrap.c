@@ -301,7 +301,7 @@ try_founding(const NodeStatus *node, List *probes)
 		strcmp(((Probe *) linitial(probes))->instance, own_instance(node)) != 0)
 		return false;
 
-	request.cluster_id = *DatumGetUUIDP(DirectFunctionCall1(gen_random_uuid, (Datum) 0));
+	request.cluster_id = cluster_id_draw(NULL);
 	request.token = request.cluster_id;
 	membership = log_store_encode_membership(declared);
 	for (int i = 0; i < declared->n_members; i++)

@@ -474,12 +474,6 @@ join_check_address(const char *conninfo)
 	libpq_trust_address(conninfo);
 }
 
-char *
-cluster_id_text(const pg_uuid_t *cluster_id)
-{
-	return DatumGetCString(DirectFunctionCall1(uuid_out, UUIDPGetDatum(cluster_id)));
-}
-
 void
 join_as_learner(const char *conninfo, const pg_uuid_t *token)
 {

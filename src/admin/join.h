@@ -11,6 +11,7 @@
 #include "common/store.h"
 #include "ipc/node_status.h"
 #include "ipc/request.h"
+#include "protocol/cluster_id.h"
 
 /* Wait for a moment between two looks; open to interrupts. */
 extern void cluster_pause(void);
@@ -43,8 +44,6 @@ extern void cluster_evict(uint64 id);
 
 /* Do as cluster_status(), but wait for a raft worker that is starting. */
 extern NodeStatus *cluster_await_running(void);
-
-extern char *cluster_id_text(const pg_uuid_t *cluster_id);
 
 /* Return the encoded membership of a status. */
 extern bytea *cluster_encode_members(const NodeStatus *node);

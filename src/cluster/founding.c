@@ -18,6 +18,7 @@
 #include "storage/state_machine.h"
 #include "storage/state_copy.h"
 #include "ipc/request.h"
+#include "protocol/cluster_id.h"
 #include "replication/configuration.h"
 #include "replication/incarnation.h"
 #include "storage/ipc.h"
@@ -137,7 +138,7 @@ founding_describe_cluster(RaftState *state)
 	Member		self = {.id = 1, .role = RAFT_VOTER};
 
 	memset(state, 0, sizeof(*state));
-	state->cluster_id = *DatumGetUUIDP(DirectFunctionCall1(gen_random_uuid, (Datum) 0));
+	state->cluster_id = cluster_id_draw(NULL);
 	state->node_id = self.id;
 	state->base_membership.next_id = self.id + 1;
 	state->base_membership.version = configuration_supported_version();
@@ -221,7 +222,9 @@ found_cluster(const FormerMember *former, uint64 applied)
 	const char *problem;
 
 	worker_begin("founding a new cluster");
-	founding_describe_cluster(next);
+		founding_describe_cluster(next);
+	next->cluster_id = cluster_id_draw(&former->state.cluster_id);
+
 	worker_commit();
 	next->term = next->base_term = former->state.term + 1;
 	next->base_index = choose_base(find_last_revision(former));

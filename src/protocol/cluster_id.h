@@ -1,0 +1,46 @@
+/*-------------------------------------------------------------------------
+ *
+ * cluster_id.h
+ *	  Cluster IDs, and the lineage that they record.
+ *
+ * Every message carries the sender's cluster ID.  With the lineage in the ID,
+ * any member can tell its cluster's predecessors from unrelated clusters without
+ * stored state.  An ID is a UUID of version 8:
+ *
+ *	bytes 0-5	random
+ *	byte 6		0x80, or 0x81 if the cluster was recovered or restored
+ *	byte 8		the UUID variant, and 6 random bits
+ *	bytes 7,9-11	founding time in Unix seconds, big-endian
+ *	bytes 12-15	family: random, or inherited from the predecessor
+ *
+ * Earlier releases drew random UUIDs.  Those count as founded at time 0, and their
+ * last four bytes are their family.  storectl/cluster_id.py reads the same format.
+ *
+ * Copyright (c) 2026, store contributors
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef STORE_CLUSTER_ID_H
+#define STORE_CLUSTER_ID_H
+
+#include "common/store.h"
+#include "utils/uuid.h"
+
+/* Draw the ID of a cluster that is founded now: empty, or from the data of a predecessor. */
+extern pg_uuid_t cluster_id_draw(const pg_uuid_t *predecessor);
+
+extern bool cluster_id_equals(const pg_uuid_t *a, const pg_uuid_t *b);
+extern bool cluster_id_is_recovered(const pg_uuid_t *id);
+extern bool cluster_id_is_related(const pg_uuid_t *a, const pg_uuid_t *b);
+
+/* Return the time since the founding, which is negative if the clocks differ. */
+extern int64 cluster_id_age_seconds(const pg_uuid_t *id);
+
+/* Tell whether a cluster was recovered later in the same family.  This orders them totally. */
+extern bool cluster_id_succeeds(const pg_uuid_t *later, const pg_uuid_t *earlier);
+
+/* The text is palloc'd. */
+extern char *cluster_id_text(const pg_uuid_t *id);
+extern pg_uuid_t cluster_id_parse(const char *text);
+
+#endif							/* STORE_CLUSTER_ID_H */
