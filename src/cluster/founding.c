@@ -14,6 +14,7 @@
 #include "executor/spi.h"
 #include "fmgr.h"
 #include "cluster/server_identity.h"
+#include "cluster/standing.h"
 #include "storage/backup_file.h"
 #include "storage/state_machine.h"
 #include "storage/state_copy.h"
@@ -222,9 +223,9 @@ found_cluster(const FormerMember *former, uint64 applied)
 	const char *problem;
 
 	worker_begin("founding a new cluster");
-		founding_describe_cluster(next);
-	next->cluster_id = cluster_id_draw(&former->state.cluster_id);
-
+	founding_describe_cluster(next);
+	if (former->state.node_id != 0 && standing_of(&former->state) != STANDING_UNJOINED)
+		next->cluster_id = cluster_id_draw(&former->state.cluster_id);
 	worker_commit();
 	next->term = next->base_term = former->state.term + 1;
 	next->base_index = choose_base(find_last_revision(former));
