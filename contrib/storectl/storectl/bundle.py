@@ -1,6 +1,6 @@
 """A bundle is the directory that "storectl certs" writes for one member or client.
 
-cluster.json             the members' addresses, and whose bundle this is
+cluster.json             the cluster's ID and members, and whose bundle this is
 ca.crt                   the cluster's CA
 client.crt, client.key   the certificate of a PostgreSQL role; the peer role for a member
 server.crt, server.key   members only
@@ -11,7 +11,9 @@ import json
 import re
 from dataclasses import asdict, dataclass
 from pathlib import Path
+from uuid import UUID
 
+from storectl.cluster_id import succeeds
 from storectl.errors import CommandError, Exit
 from storectl.files import write_file
 
@@ -92,6 +94,7 @@ class Bundle:
     role: str
     database: str
     members: list[Member]
+    cluster_id: str | None = None  # unknown until the cluster exists
 
     def __post_init__(self) -> None:
         # These become parts of paths and of pg_hba.conf.
@@ -104,7 +107,9 @@ class Bundle:
         try:
             data = json.loads(path.read_bytes())
             members = [Member(**member) for member in data["members"]]
-            return cls(directory.absolute(), data["name"], data["role"], data["database"], members)
+            cluster_id = str(UUID(str(data["cluster_id"]))) if data.get("cluster_id") else None
+            names = (data["name"], data["role"], data["database"])
+            return cls(directory.absolute(), *names, members, cluster_id)
         except (FileNotFoundError, NotADirectoryError):
             hint = 'Name the directory of one member or client that "storectl certs" wrote.'
             raise CommandError(f"{path} does not exist", hint) from None
@@ -122,6 +127,20 @@ class Bundle:
             if member.name == self.name:
                 return member
         raise CommandError(f"{self.directory} does not belong to a member", code=Exit.USAGE)
+
+    @property
+    def authority(self) -> Path | None:
+        """The directory of the CA, if the bundle is inside it."""
+        return self.directory.parent if (self.directory.parent / "ca.key").exists() else None
+
+    def with_siblings(self) -> list["Bundle"]:
+        """Return the other bundles in the directory of the CA, and then this one."""
+        paths = sorted(self.authority.glob(f"*/{DESCRIPTION}")) if self.authority else []
+        return [*(Bundle.load(p.parent) for p in paths if p.parent != self.directory), self]
+
+    def accepts(self, cluster_id: str) -> bool:
+        """Tell whether a cluster is the recorded one or a successor, or none is recorded."""
+        return self.cluster_id in (None, cluster_id) or succeeds(cluster_id, str(self.cluster_id))
 
     def credentials(self) -> dict[str, str]:
         """Return the libpq options that authenticate both sides of a connection."""

@@ -6,9 +6,11 @@ from argparse import Namespace
 from collections.abc import Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import contextmanager, suppress
+from dataclasses import replace
 from typing import Any
 
 import psycopg2
+import psycopg2.errors
 from psycopg2.extensions import parse_dsn
 
 from storectl.bundle import Bundle
@@ -151,6 +153,16 @@ class Session:
             row["state"] = "starting"
         return row
 
+    def cluster_id(self) -> str | None:
+        """Return None if the node has no cluster yet, or the role may not read its status."""
+        try:
+            cluster_id: str | None = self.value(
+                "SELECT cluster_id FROM store.status WHERE state <> 'unjoined'"
+            )
+        except psycopg2.errors.InsufficientPrivilege:
+            return None
+        return cluster_id
+
     def members(self) -> list[Row]:
         return self.rows(
             "SELECT m.*, m.node_id = s.node_id AS is_self"
@@ -208,8 +220,53 @@ class Session:
         return True
 
 
+def learn_cluster_id(bundle: Bundle, session: Session, cluster_id: str) -> None:
+    """Record the ID at the first contact with a cluster that has all the listed members."""
+    names = {member["name"] for member in session.members()}
+    if names >= {member.name for member in bundle.members}:
+        with suppress(OSError, CommandError):
+            for each in bundle.with_siblings():
+                if each.cluster_id is None:
+                    replace(each, cluster_id=cluster_id).save()
+
+
+def warn_of_other_cluster(bundle: Bundle, name: str, cluster_id: str) -> None:
+    warn(
+        f'"{name}" belongs to cluster {cluster_id}, but {bundle.directory} is for cluster'
+        f" {bundle.cluster_id}, of which no member responds.\nIf that cluster is gone for good,"
+        f' restore a backup, or run "storectl member sync --from {name} --new-cluster".'
+    )
+
+
+def choose_member(bundle: Bundle, given: Mapping[str, str]) -> Session:
+    """Prefer the bundle's cluster even to one that is serving, and then a serving member."""
+    candidates = []
+    failures = []
+    for member in bundle.members:
+        try:
+            session = Session(bundle.address(member) | bundle.credentials() | dict(given))
+            cluster_id = session.cluster_id()
+        except psycopg2.OperationalError as error:
+            failures.append(f"\n{member.name}: {describe(error)}")
+            continue
+        is_right = cluster_id is not None and bundle.accepts(cluster_id)
+        is_serving = session.is_serving()
+        if is_serving and (is_right or cluster_id is None):
+            if cluster_id and bundle.cluster_id is None:
+                learn_cluster_id(bundle, session, cluster_id)
+            return session
+        candidates.append(((is_right, is_serving), session, member.name, cluster_id))
+    if not candidates:
+        message = "could not connect to any member:" + "".join(failures)
+        raise CommandError(message, code=Exit.UNAVAILABLE)
+    _, session, name, cluster_id = max(candidates, key=lambda candidate: candidate[0])
+    if cluster_id and not bundle.accepts(cluster_id):
+        warn_of_other_cluster(bundle, name, cluster_id)
+    return session
+
+
 def connect(options: Namespace) -> Session:
-    """Connect as --dsn and --certs say.  Of a bundle's members, prefer one that is serving."""
+    """Connect as --dsn and --certs say.  A host in --dsn is used whatever its cluster is."""
     given = parse_dsn(options.dsn)
     if options.certs is None:
         if not ("service" in given or os.environ.keys() & {"PGDATABASE", "PGSERVICE"}):
@@ -219,18 +276,4 @@ def connect(options: Namespace) -> Session:
     bundle = Bundle.load(options.certs)
     if given.keys() & {"host", "hostaddr"}:
         return Session({"dbname": bundle.database} | bundle.credentials() | given)
-    fallback = None
-    failures = []
-    for member in bundle.members:
-        try:
-            session = Session(bundle.address(member) | bundle.credentials() | given)
-        except psycopg2.OperationalError as error:
-            failures.append(f"\n{member.name}: {describe(error)}")
-            continue
-        if session.is_serving():
-            return session
-        fallback = fallback or session
-    if fallback is None:
-        message = "could not connect to any member:" + "".join(failures)
-        raise CommandError(message, code=Exit.UNAVAILABLE)
-    return fallback
+    return choose_member(bundle, given)

@@ -15,6 +15,7 @@ from storectl.bundle import (
     check_name,
     host_and_port,
 )
+from storectl.cluster_id import founding_time
 from storectl.errors import CommandError, Exit
 from storectl.files import write_file
 
@@ -64,7 +65,13 @@ def plan(request: Request) -> list[Bundle]:
     )
     database = request.database or (existing[0].database if existing else "postgres")
     roles = dict.fromkeys(by_name, PEER_ROLE) | {"admin": ADMIN_ROLE} | {c: c for c in clients}
-    return [Bundle(request.directory / n, n, role, database, members) for n, role in roles.items()]
+    # storectl.recording may have been interrupted between two bundles.
+    recorded = [bundle.cluster_id for bundle in existing if bundle.cluster_id]
+    cluster_id = max(recorded, key=founding_time, default=None)
+    return [
+        Bundle(request.directory / name, name, role, database, members, cluster_id)
+        for name, role in roles.items()
+    ]
 
 
 def write_bundle(authority: pki.Authority, bundle: Bundle, request: Request) -> bool:

@@ -18,12 +18,12 @@ from argparse import ArgumentParser, Namespace
 import psycopg2
 from psycopg2.extensions import make_dsn, parse_dsn
 
-from storectl import access, arguments, issuing
+from storectl import access, arguments, issuing, rebuilding, recording
 from storectl.bundle import MEMBER_SYNTAX, Bundle, Member
 from storectl.database import Session, connect, describe
-from storectl.enrollment import not_ready
 from storectl.errors import CommandError, Exit
-from storectl.output import confirm, printable, progress, report, wait_for, warn
+from storectl.member_list import declare, declared
+from storectl.output import confirm, printable, report, warn
 
 
 def configure(parser: ArgumentParser) -> None:
@@ -36,17 +36,6 @@ def configure(parser: ArgumentParser) -> None:
         else:
             action.add_argument("member", help=syntaxes[run])
         arguments.define(action, run, confirms=True, waits=run in (add, replace))
-
-
-def declared(session: Session) -> str:
-    return str(session.value("SHOW store.initial_cluster"))
-
-
-def declare(session: Session, entries: str) -> None:
-    if declared(session) != entries:
-        session.rows("ALTER SYSTEM SET store.initial_cluster = %s", entries)
-        session.rows("SELECT pg_reload_conf()")
-        wait_for(lambda: None if declared(session) == entries else "reloading settings", 60)
 
 
 class Change:
@@ -120,33 +109,15 @@ class Change:
         if unreachable:
             warn(f'run "storectl member sync" when {", ".join(unreachable)} can be reached')
 
-    def admit(self, target: Session, *, rebuild: bool) -> None:
-        wanted = access.export(self.session)
-        access.check_role_clashes(target, wanted.rows, self.options)
-        is_new = not target.has_extension()
-        if is_new:
-            # With a list that lacks its own name, the node can only join, and serves only then.
-            seed = parse_dsn(self.conninfo)
-            host = seed.get("host") or seed["hostaddr"]
-            declare(target, Member("_seed", host, int(seed.get("port", 5432)), 2379).entry)
-        progress("copying roles and grants")
-        with target.transaction():
-            access.create_extension(target, wanted)
-            access.copy(target, wanted, revoke=rebuild)
-        if not is_new:
-            query = "SELECT store.rejoin(%s)" if rebuild else "SELECT store.join(%s)"
-            target.run_long(f'"{self.name}" is joining the cluster', query, self.conninfo)
-        wait_for(lambda: not_ready(target), self.options.timeout)
-        declare(target, ",".join(self.entries.values()))
-
     def finish(self, target: Session | None, *, rebuild: bool) -> Exit:
         directory = self.authority and self.authority / self.name
         if target:
-            self.admit(target, rebuild=rebuild)
+            rebuilding.admit(self.session, target, self.options, discard=rebuild)
             text = f'member "{self.name}" is ready'
         else:
             source = directory or 'its directory from "storectl certs"'
             text = f'To finish, copy {source} to the machine and run "storectl init" on it.'
+        recording.record(self.session, self.options.certs)
         report(self.options, {"name": self.name, "ready": bool(target), "certs": directory}, text)
         return Exit.OK
 

@@ -1,0 +1,84 @@
+"""Makes one running server a voter of a serving member's cluster, and verifies that it is."""
+
+from argparse import Namespace
+
+import psycopg2
+
+from storectl import access, member_list
+from storectl.database import Session, describe
+from storectl.enrollment import not_ready
+from storectl.errors import CommandError, Exit
+from storectl.output import progress, wait_for
+
+
+def not_a_voter(source: Session, target: Session) -> str | None:
+    """Both sides must agree, because a removed member may not know that it was removed."""
+    try:
+        if reason := not_ready(target):
+            return reason
+        status = target.status()
+        if status["cluster_id"] != source.cluster_id():
+            return f'"{status["name"]}" belongs to cluster {status["cluster_id"]}'
+        voters = [member["node_id"] for member in source.members() if member["role"] == "voter"]
+        if status["node_id"] not in voters:
+            return f'"{status["name"]}" is not a voter yet'
+        target.rows("SELECT store.barrier()")
+    except psycopg2.Error as error:
+        # Joining truncates the store's tables under our statements.
+        if target.connection.closed or source.connection.closed:
+            raise
+        return describe(error)
+    return None
+
+
+def stop_other_cluster(source: Session, target: Session) -> None:
+    """store.rejoin() refuses an active member of another cluster."""
+    other = target.cluster_id()
+    if other in (None, source.cluster_id()):
+        return
+    # Versions before 0.3 lack the function, and their hint is to call store.leave().
+    if target.value("SELECT to_regprocedure('store.detach(uuid)')"):
+        target.rows("SELECT store.detach(%s)", other)
+
+
+def admit(source: Session, target: Session, options: Namespace, *, discard: bool) -> None:
+    """Give the target the source's roles, grants, member list and data.
+
+    The target may be a bare session.  options needs "yes" and "timeout".
+    """
+    if not source.is_serving():
+        hint = 'Run "storectl status", and repeat the command when the cluster has a quorum.'
+        raise CommandError("the member to copy from is not serving", hint, Exit.UNAVAILABLE)
+    conninfo = next(member["conninfo"] for member in source.members() if member["is_self"])
+    name = target.value("SHOW store.node_name") or target.connection.info.host
+    entries = member_list.declared(source)
+    wanted = access.export(source)
+    access.check_role_clashes(target, wanted.rows, options)
+    is_new = not target.has_extension()
+    if is_new:
+        # With a list that names a member of a cluster, the node can only join that cluster.
+        seed = {"_seed": member_list.address_of(conninfo)}
+        member_list.declare(target, entries or member_list.unparse(seed))
+    elif discard:
+        stop_other_cluster(source, target)
+    progress(f'copying roles and grants to "{name}"')
+    with target.transaction():
+        access.create_extension(target, wanted)
+        access.copy(target, wanted, revoke=discard)
+    if not is_new:
+        # The node takes its address from its own entry.
+        if name in member_list.parse(entries):
+            member_list.declare(target, entries)
+        query = "SELECT store.rejoin(%s)" if discard else "SELECT store.join(%s)"
+        target.run_long(f'"{name}" is joining the cluster', query, conninfo)
+    wait_for(lambda: not_a_voter(source, target), options.timeout)
+    member_list.declare(target, entries)
+
+
+def rebuild(source: Session, target: Session, options: Namespace) -> None:
+    """Discard the target's data, whichever cluster it belongs to, and copy that of the source.
+
+    The caller has chosen the side to keep and obtained the confirmation.  Both sessions are a
+    superuser's.  After an interruption, call this again.
+    """
+    admit(source, target, options, discard=True)
