@@ -197,19 +197,6 @@ class Session:
                 unreachable.append(member["name"])
         return sessions, unreachable
 
-    def to_other_members(self) -> dict[str, "Session"]:
-        return {m["name"]: self.to_member(m) for m in self.members() if not m["is_self"]}
-
-    @contextmanager
-    def as_only_member(self, others: Mapping[str, "Session"]) -> Iterator[None]:
-        """Remove the other members, and afterwards rebuild them from this one."""
-        for name in others:
-            self.run_long(f'removing member "{name}"', "SELECT store.remove_member(%s)", name)
-        yield
-        conninfo = next(m["conninfo"] for m in self.members() if m["is_self"])
-        for name, other in others.items():
-            other.run_long(f'rebuilding member "{name}"', "SELECT store.rejoin(%s)", conninfo)
-
     def is_serving(self) -> bool:
         """Tell whether the node is a member that can reach a majority."""
         try:

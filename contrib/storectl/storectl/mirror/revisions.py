@@ -10,6 +10,7 @@ from storectl.errors import CommandError
 from storectl.etcd import Compacted
 from storectl.mirror.target import Target
 from storectl.output import confirm, warn
+from storectl.refounding import Refounding
 
 # Room for the writes to the source during the life of a mirror.
 HEADROOM = 10**9
@@ -47,11 +48,13 @@ def confirm_advance(target: Target, options: Namespace) -> None:
 
 
 def advance(target: Target) -> None:
-    session = target.session
-    with session.as_only_member(session.to_other_members()):
-        # The function warns of lost writes, which cannot happen to the only member.
-        query = "SET LOCAL client_min_messages = error; SELECT store.restore_as_new_cluster()"
-        session.run_long("advancing the store's revisions", query)
+    with Refounding(target.session, "advance revisions") as job:
+        if job.is_finished or not job.is_founded:
+            # The function warns of lost writes, which cannot happen to the only member.
+            query = "SET LOCAL client_min_messages = error; SELECT store.restore_as_new_cluster()"
+            job.found("advancing the store's revisions", query)
+        job.rebuild()
+        job.finish()
 
 
 def prepare(target: Target, revision: int, options: Namespace) -> None:
