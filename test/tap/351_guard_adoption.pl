@@ -44,7 +44,7 @@ refuses(sub { files($top) }, [ @init, '-D', "$top/home" ], 1, qr/neither empty/,
 my $server = "$top/certs/a/server";
 copy("$server.key", "$top/key") or die "copy: $!";
 copy("$top/certs/a/client.key", "$server.key") or die "copy: $!";
-refuses($state, [@init], 1, qr/could not load the key/, 'a certificate with another key');
+refuses($state, [@init], 1, qr/key values mismatch/, 'a certificate with another key');
 copy("$top/key", "$server.key") or die "copy: $!";
 
 copy("$server.crt", "$top/crt") or die "copy: $!";

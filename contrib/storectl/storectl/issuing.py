@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from storectl import pki
+from storectl import pem, pki
 from storectl.bundle import (
     ADMIN_ROLE,
     DESCRIPTION,
@@ -18,6 +18,12 @@ from storectl.bundle import (
 from storectl.cluster_id import founding_time
 from storectl.errors import CommandError, Exit
 from storectl.files import write_file
+from storectl.handshake import Identity
+
+ROTATION = "ca.rotation"
+RESERVED = ("admin", "ca.crt", "ca.key", ROTATION, PEER_ROLE)
+# A server certificate has as many of these names as the constraints of the CA permit.
+LOOPBACK = (("localhost", "127.0.0.1"), ("localhost",), ("127.0.0.1",), ())
 
 
 @dataclass
@@ -49,7 +55,10 @@ def plan(request: Request) -> list[Bundle]:
     known = [member for bundle in existing for member in bundle.members]
     by_name = {member.name: member for member in known + given}
     for name in request.forget:
-        if by_name.pop(name, None) is None:
+        check_name(name)
+        # An earlier run leaves the certificates behind.
+        was_member = (request.directory / name / "server.crt").exists()
+        if by_name.pop(name, None) is None and not was_member:
             raise CommandError(f'member "{name}" is not listed in {request.directory}')
     members = list(by_name.values())
     if not members:
@@ -59,7 +68,7 @@ def plan(request: Request) -> list[Bundle]:
     clients = sorted({*request.clients, *(b.name for b in existing if b.name == b.role)})
     for name in clients:
         check_name(name)
-    check_distinct("name", [*by_name, *clients, "admin", "ca.crt", "ca.key", PEER_ROLE])
+    check_distinct("name", [*by_name, *clients, *RESERVED])
     check_distinct(
         "address", [host_and_port(m.host, port) for m in members for port in (m.port, m.etcd_port)]
     )
@@ -74,36 +83,99 @@ def plan(request: Request) -> list[Bundle]:
     ]
 
 
-def write_bundle(authority: pki.Authority, bundle: Bundle, request: Request) -> bool:
-    """Tell whether a certificate was issued."""
+def is_working(authority: pki.Authority, path: Path) -> bool:
+    if not (path.exists() and path.with_suffix(".key").exists()):
+        return False
+    return authority.failure(Identity.read(path), is_server=path.stem == "server") is None
 
-    def is_due(path: Path) -> bool:
-        return request.renew or not (path.exists() and path.with_suffix(".key").exists())
 
-    bundle.directory.mkdir(mode=0o700, exist_ok=True)
-    write_file(bundle.directory / "ca.crt", authority.path.read_bytes(), 0o644)
+def certify(
+    authority: pki.Authority, path: Path, name: str, choices: Sequence[Sequence[str]] = ((),)
+) -> dict[Path, bytes]:
+    """Return the files of a certificate for the first choice of hosts that verifies.
+
+    An existing key is kept, so that a member has to replace only one file.
+    """
+    key_path = path.with_suffix(".key")
+    key = pem.read_key(key_path) if key_path.exists() else pki.generate_key()
+    for hosts in choices:
+        identity = Identity(authority.issue(key, name, hosts), pem.encode_key(key))
+        reason = authority.failure(identity, is_server=bool(hosts))
+        if reason is None:
+            new_key = {} if key_path.exists() else {key_path: identity.key}
+            return new_key | {path: identity.certificate}
+    hint = "Use a CA that is valid now, and may sign certificates for TLS servers and clients."
+    if "subtree" in str(reason):
+        hint = "Use names that the CA's name constraints permit."
+        hint += f" To drop earlier --san names, delete {path}." if hosts and path.exists() else ""
+    raise CommandError(f"the CA cannot issue {path} for {', '.join(hosts) or name}: {reason}", hint)
+
+
+def server_files(authority: pki.Authority, bundle: Bundle, request: Request) -> dict[Path, bytes]:
+    path = bundle.directory / "server.crt"
+    before = pki.host_names(pem.read_certificates(path)[0]) if path.exists() else []
+    # The member's own host comes first, and is dropped when the member moves.
+    own = bundle.member.host
+    has_names = before[:1] == [own] and set(request.san) <= set(before)
+    if has_names and not request.renew and is_working(authority, path):
+        return {}
+    extra = [*(host for host in before[1:] if host not in LOOPBACK[0]), *request.san]
+    choices = [list(dict.fromkeys([own, *loopback, *extra])) for loopback in LOOPBACK]
+    return certify(authority, path, bundle.name, choices)
+
+
+def new_files(authority: pki.Authority, bundle: Bundle, request: Request) -> dict[Path, bytes]:
+    """Return the keys and certificates that a bundle needs, without writing them."""
+    files = server_files(authority, bundle, request) if bundle.role == PEER_ROLE else {}
     client = bundle.directory / "client.crt"
-    issued = is_due(client) or not (bundle.directory / DESCRIPTION).exists()
-    if issued:
-        authority.issue(client, bundle.role)
-    if bundle.role == PEER_ROLE:
-        server = bundle.directory / "server.crt"
-        before = pki.host_names(pki.read_certificate(server)) if server.exists() else []
-        # The member's own host comes first, and is dropped when the member moves.
-        wanted = [bundle.member.host, "localhost", "127.0.0.1", *before[1:], *request.san]
-        hosts = list(dict.fromkeys(wanted))
-        if is_due(server) or hosts != before:
-            authority.issue(server, bundle.name, hosts)
-            issued = True
-    bundle.save()
-    return issued
+    is_listed = (bundle.directory / DESCRIPTION).exists()
+    if request.renew or not (is_listed and is_working(authority, client)):
+        files |= certify(authority, client, bundle.role)
+    return files
+
+
+def check(request: Request, authority: pki.Authority | None = None) -> None:
+    """Raise the error that issue() would, without changing anything."""
+    bundles = plan(request)
+    authority = authority or pki.Authority.load(request.directory, request.days)
+    for bundle in bundles:
+        new_files(authority, bundle, request)
+
+
+def certificates_of(bundle: Bundle) -> list[Path]:
+    names = ("client.crt", "server.crt") if bundle.role == PEER_ROLE else ("client.crt",)
+    return [bundle.directory / name for name in names]
+
+
+def save_authority(authority: pki.Authority, directory: Path) -> None:
+    directory.mkdir(mode=0o700, parents=True, exist_ok=True)
+    if not (directory / "ca.key").exists():
+        write_file(directory / "ca.key", pem.encode_key(authority.key))
+    path = directory / "ca.crt"
+    if not path.exists() or pem.public_part(path.read_bytes()) != authority.trust:
+        write_file(path, authority.trust, 0o644)
 
 
 def issue(request: Request) -> list[tuple[Bundle, bool]]:
-    """Return all bundles, and whether each has a new certificate."""
+    """Return all bundles, and whether each has a new certificate.
+
+    A certificate is kept only if it works, so a repetition repairs an interrupted run.
+    """
     bundles = plan(request)
-    request.directory.mkdir(mode=0o700, parents=True, exist_ok=True)
-    authority = pki.Authority(request.directory, request.days)
+    authority = pki.Authority.load(request.directory, request.days)
+    changes = [(bundle, new_files(authority, bundle, request)) for bundle in bundles]
+    save_authority(authority, request.directory)
     for name in request.forget:
         (request.directory / name / DESCRIPTION).unlink(missing_ok=True)
-    return [(bundle, write_bundle(authority, bundle, request)) for bundle in bundles]
+    for bundle, files in changes:
+        bundle.directory.mkdir(mode=0o700, exist_ok=True)
+        write_file(bundle.directory / "ca.crt", authority.trust, 0o644)
+        for path, content in files.items():
+            write_file(path, content, 0o600 if path.suffix == ".key" else 0o644)
+        bundle.save()
+    for path in (path for bundle in bundles for path in certificates_of(bundle)):
+        if not is_working(authority, path):
+            raise CommandError(f"{path} was changed meanwhile", "Repeat the command.")
+    if any(files for _, files in changes):
+        authority.warn_of_limits()
+    return [(bundle, bool(files)) for bundle, files in changes]

@@ -7,16 +7,17 @@
 Each member and client gets a directory of its own.  Copy a member's directory
 to its machine and run "storectl init" on it, also after a renewal.  The "admin"
 directory logs in as a superuser; keep it and ca.key off the members.
-Existing certificates are kept unless --renew is given or their hosts change.
+Valid certificates are kept unless --renew is given or their hosts change.
+To use your own CA, first put it into the directory as ca.crt and ca.key.
 """
 
 from argparse import ArgumentParser, Namespace
 from pathlib import Path
 
-from storectl import arguments, pki
+from storectl import arguments, pem
 from storectl.bundle import MEMBER_SYNTAX, Member, check_host
 from storectl.errors import CommandError, Exit
-from storectl.issuing import Request, issue
+from storectl.issuing import Request, certificates_of, issue
 from storectl.output import Table, report
 
 MAX_DAYS = 36500
@@ -52,7 +53,7 @@ def run(options: Namespace) -> Exit:
     )
     results = []
     for bundle, issued in issue(request):
-        end = min(pki.expiry(pki.read_certificate(path)) for path in bundle.directory.glob("*.crt"))
+        end = min(pem.expiry(pem.read_certificates(path)[0]) for path in certificates_of(bundle))
         results.append(
             {
                 "directory": str(bundle.directory),

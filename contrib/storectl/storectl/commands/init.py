@@ -126,7 +126,6 @@ def run(options: Namespace) -> Exit:
     pki.check_member_bundle(source)
     # Read the bundle now: it may be unreadable once we are the server's owner.
     contents = {name: (source.directory / name).read_bytes() for name in MEMBER_FILES}
-    authority = pki.read_certificate(source.directory / "ca.crt").subject
     if options.pgdata and not options.foreground:
         check_shell_safe(options.pgdata.resolve())
     server = open_server(options.pgdata, options.bindir, source.member.port)
@@ -135,7 +134,7 @@ def run(options: Namespace) -> Exit:
     files |= configuration.plan(server, bundle, options)
 
     is_repeat = configuration.is_configured(server)
-    if is_repeat and pki.read_certificate(bundle.directory / "ca.crt").subject != authority:
+    if is_repeat and not pki.can_replace(bundle.directory, contents):
         confirm(options, "The CA differs. The member will reach only members with the new CA.")
     if not is_repeat and not server.is_new:
         confirm_adoption(server, bundle, options)
