@@ -183,7 +183,7 @@ store_node_status(PG_FUNCTION_ARGS)
 	row_put_bigint(&row, pg_atomic_read_u64(&progress->last_index));
 	row_put_bigint(&row, committed);
 	row_put_bigint(&row, applied);
-	row_put_bigint(&row, pg_atomic_read_u64(&progress->floor));
+	row_put_bigint(&row, pg_atomic_read_u64(&progress->resume_floor));
 	row_put_bigint(&row, committed > applied ? committed - applied : 0);
 	row_put_text(&row, api_problem(node));
 	row_put_bigint(&row, pg_atomic_read_u64(&progress->notified_index));

@@ -24,6 +24,7 @@
 #include "ipc/request.h"
 #include "common/stats.h"
 #include "ipc/node_status.h"
+#include "storage/history_jump.h"
 #include "storage/lock.h"
 #include "storage/proc.h"
 #include "storage/row_policy.h"
@@ -342,9 +343,10 @@ api_floor(void)
 {
 	Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());
 	AppliedPosition position = state_machine_position(snapshot);
+	uint64		floor = history_resume_floor(snapshot, &position);
 
 	UnregisterSnapshot(snapshot);
-	return position.floor;
+	return floor;
 }
 
 void

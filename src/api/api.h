@@ -64,7 +64,7 @@ extern void api_wait_applied(int64 index, long timeout_ms);
 extern Snapshot api_snapshot_at(int64 index, AppliedPosition *position);
 
 /*
- * Raise RS410 if the history begins above the index.  Call it with the floor of the
+ * Raise RS410 if the history begins above the index.  Call it with the resume floor of the
  * snapshot before reading, and with api_floor() after it: segments that were emptied
  * meanwhile look empty to the snapshot, too.
  */

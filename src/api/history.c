@@ -20,7 +20,6 @@
  */
 #include "api/api.h"
 
-#include "access/xact.h"
 #include "api/hooks.h"
 #include "api/row_builder.h"
 #include "catalog/namespace.h"
@@ -28,12 +27,10 @@
 #include "funcapi.h"
 #include "ipc/node_status.h"
 #include "jit/jit.h"
-#include "miscadmin.h"
 #include "optimizer/planner.h"
 #include "port/pg_bitutils.h"
+#include "storage/history_jump.h"
 #include "storage/lmgr.h"
-#include "storage/log_store.h"
-#include "storage/retention.h"
 #include "storage/table_writer.h"
 #include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
@@ -90,46 +87,12 @@ hold_history(const char *kind)
 	return bounds;
 }
 
-/* Return the time of the first applied command in the Raft log from the floor on, or infinity. */
-static TimestampTz
-first_command_time(const AppliedPosition *position)
-{
-	RaftLogReader *reader = log_store_reader_create(false);
-	RaftState	state;
-	LogEntry	entry;
-	Command		command;
-
-	log_store_read_state(&state);
-	for (uint64 index = Max(position->floor, state.base_index + 1);
-		 log_store_read(reader, index, position->index, 1, 0, &entry) == 1; index++)
-	{
-		CHECK_FOR_INTERRUPTS();
-		if (entry.kind == ENTRY_COMMAND &&
-			command_decode(entry.data, entry.length, &command) == NULL && command.time != 0)
-			return command.time;
-	}
-	return DT_NOEND;
-}
-
-/*
- * Return the earliest time at which the state at the floor is known to have been current.
- * After an idle period, all earlier events may be gone, and only the Raft log can tell.
- */
 static TimestampTz
 start_time(const Bounds *bounds)
 {
-	HistoryStart purged = retention_purged(GetActiveSnapshot());
-	TimestampTz times[] = {
-		bounds->start.at,
-		purged.floor == bounds->position.floor ? purged.at : DT_NOEND,
-		retention_revision_time(GetActiveSnapshot(), bounds->position.floor, 0),
-		first_command_time(&bounds->position)
-	};
-	TimestampTz start = GetCurrentStatementStartTimestamp();
+	TimestampTz start = history_start_time(GetActiveSnapshot(), &bounds->position);
 
-	for (int i = 0; i < lengthof(times); i++)
-		start = Min(start, times[i]);
-	return start;
+	return Min(start, bounds->start.at);
 }
 
 static int64
@@ -196,6 +159,7 @@ Datum
 store_check_revision(PG_FUNCTION_ARGS)
 {
 	Bounds		bounds = hold_history(api_optional_text(fcinfo, 1));
+	const HistoryJump *jump;
 	int64		revision;
 
 	api_check_argument(fcinfo, 0, "revision");
@@ -213,6 +177,16 @@ store_check_revision(PG_FUNCTION_ARGS)
 				 errdetail("This statement sees revisions up to " UINT64_FORMAT ".",
 						   bounds.position.index),
 				 errhint("Call store.wait_for() in an earlier transaction.")));
+
+	/* store.compact() can put the start on a skipped revision, which store.revision_at() returns. */
+	jump = history_jump_over(GetActiveSnapshot(), (uint64) revision);
+	if (jump != NULL && (uint64) revision != bounds.start.floor)
+		ereport(ERROR,
+				(errcode(ERRCODE_STORE_GONE),
+				 errmsg("revision " INT64_FORMAT " is not part of this cluster's history", revision),
+				 errdetail("A recovery or restore continued after revision " UINT64_FORMAT " with revision " UINT64_FORMAT ".",
+						   jump->before.last, jump->base),
+				 errhint("Pass one of those revisions, or a time.")));
 	PG_RETURN_BOOL(true);
 }
 

@@ -38,6 +38,7 @@
 #include "resource/hash.h"
 #include "resource/jsonb_object.h"
 #include "resource/resource.h"
+#include "storage/history_jump.h"
 #include "storage/log_store.h"
 #include "utils/builtins.h"
 #include "utils/fmgrprotos.h"
@@ -187,13 +188,13 @@ continue_token_decode(const char *text, const PageQuery *query,
 		strspn(text, "0123456789abcdef") != length)
 		return "The token is truncated or was not returned by store.list_page().";
 	length = hex_decode(text, length, bytes) - DIGEST_SIZE;
+	memcpy(&header, bytes, HEADER_SIZE);
+	token->index = header.index;
 	if (memcmp(digest_token(bytes, length, cluster_id), bytes + length, DIGEST_SIZE) != 0)
 		return "The token was modified or was issued by another cluster.";
 
-	memcpy(&header, bytes, HEADER_SIZE);
 	if (header.query != digest_query(query))
 		return "It belongs to a list of another kind, namespace or selector.";
-	token->index = header.index;
 	token->remaining = header.remaining;
 	if (token->index > PG_INT64_MAX ||
 		!take_key(bytes + HEADER_SIZE, length - HEADER_SIZE, header.has_namespace, token))
@@ -300,8 +301,13 @@ continue_argument(FunctionCallInfo fcinfo, PageRequest *request)
 
 	if (text == NULL)
 		return;
+	request->token.index = 0;
 	problem = continue_token_decode(text, &request->query, &request->cluster_id,
 									&request->token);
+
+	/* A token from before a recovery has the old cluster's ID; the client must restart its list. */
+	if (problem != NULL && request->token.index != 0)
+		api_check_floor((int64) request->token.index, history_jump_base(GetActiveSnapshot()));
 	if (problem != NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
@@ -573,7 +579,7 @@ check_floor(const PageRequest *request, uint64 floor)
 {
 	ContinueToken	fresh = request->token;
 
-	if (!request->is_past || (uint64) request->pinned >= floor)
+	if ((uint64) request->pinned >= floor)
 		return;
 	if (!request->after)
 	{
@@ -610,7 +616,8 @@ store_list_page(PG_FUNCTION_ARGS)
 	parse_arguments(fcinfo, &request);
 	snapshot = api_snapshot_at(Max(request.pinned, request.at_least), &position);
 	request.with_keys = objects_are_wanted(request.query.origin);
-	check_floor(&request, position.floor);
+	if (request.is_past)
+		check_floor(&request, history_resume_floor(snapshot, &position));
 	index = request.is_past ? (uint64) request.pinned : position.index;
 
 	level = api_open_queries();

@@ -25,6 +25,7 @@
 #include "funcapi.h"
 #include "resource/resource.h"
 #include "ipc/node_status.h"
+#include "storage/history_jump.h"
 #include "utils/builtins.h"
 #include "utils/jsonb.h"
 #include "utils/snapmgr.h"
@@ -130,7 +131,7 @@ get_at(const ResourceKey *key, const char *origin, int64 index, bool *isnull)
 	Snapshot	snapshot = api_snapshot_at(index, &position);
 	Datum		object = (Datum) 0;
 
-	api_check_floor(index, position.floor);
+	api_check_floor(index, history_resume_floor(snapshot, &position));
 	if (objects_are_wanted(origin))
 		object = objects_get(key, origin, index, snapshot, isnull);
 	else

@@ -40,6 +40,7 @@
 #include "resource/resource.h"
 #include "ipc/node_status.h"
 #include "storage/event_history.h"
+#include "storage/history_jump.h"
 #include "storage/row_policy.h"
 #include "tcop/dest.h"
 #include "utils/array.h"
@@ -485,7 +486,7 @@ read_changes(const WatchRequest *request, uint64 after, WatchReceiver *receiver)
 				 errmsg("this node has not reached resource version " UINT64_FORMAT, after),
 				 errdetail("It has applied up to " UINT64_FORMAT ".", position.index),
 				 errhint("Try again, or wait longer.")));
-	check_floor(receiver, after, position.floor);
+	check_floor(receiver, after, history_resume_floor(GetActiveSnapshot(), &position));
 	if (position.index > after)
 	{
 		run_query(query, request, after, receiver);

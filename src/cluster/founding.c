@@ -11,11 +11,14 @@
 
 #include "access/xact.h"
 #include "common/clock.h"
+#include "common/release.h"
 #include "executor/spi.h"
 #include "fmgr.h"
 #include "cluster/server_identity.h"
 #include "cluster/standing.h"
 #include "storage/backup_file.h"
+#include "storage/history_check.h"
+#include "storage/history_jump.h"
 #include "storage/state_machine.h"
 #include "storage/state_copy.h"
 #include "ipc/request.h"
@@ -46,6 +49,8 @@ static struct
 	uint64		applied;		/* when it was last seen to move */
 	uint64		moved_ms;
 	char		snapshot[MAXPGPATH];	/* file to load, or empty */
+	KeptHistory kept;
+	const char *limitation;		/* of keeping it with the installed SQL objects, or NULL */
 }			founding;
 
 /* ------------------------------------------------------------------------
@@ -115,6 +120,60 @@ find_last_revision(const FormerMember *former)
 }
 
 /* ------------------------------------------------------------------------
+ * The history
+ * ------------------------------------------------------------------------
+ */
+
+static void
+check_indexes(void *arg)
+{
+	history_check_indexes(&founding.request);
+}
+
+static void
+rebuild_indexes(void *arg)
+{
+	history_rebuild_indexes(&founding.request);
+}
+
+static void
+check_history(void *arg)
+{
+	AppliedPosition position = state_machine_position(GetActiveSnapshot());
+
+	history_check_rows(&position, &founding.request);
+	founding.kept = (KeptHistory) {position.index, {position.floor, DT_NOEND}};
+}
+
+static void
+describe_history(void *arg)
+{
+	/* The SQL objects of 0.1 lack some of the tables, and keep no history. */
+	if (release_installed() >= RELEASE_0_2)
+		founding.kept = history_jump_describe(GetActiveSnapshot());
+}
+
+/* Keep the history if it is intact.  Returns the damage, or NULL. */
+static const char *
+keep_history(void)
+{
+	const char *damage = worker_try("checking the indexes of the history", check_indexes, NULL);
+
+	if (damage != NULL)
+	{
+		ereport(LOG, (errmsg("rebuilding the indexes of the history: %s", damage)));
+		damage = worker_try("rebuilding the indexes of the history", rebuild_indexes, NULL);
+	}
+	if (damage == NULL)
+		damage = worker_try("checking the history", check_history, NULL);
+
+	/* If the log is corrupt, the events alone tell when the history begins. */
+	if (damage == NULL)
+		(void) worker_try("finding the start of the history", describe_history, NULL);
+	return damage;
+}
+
+/* ------------------------------------------------------------------------
  * The new cluster
  * ------------------------------------------------------------------------
  */
@@ -180,7 +239,7 @@ load_snapshot(RaftState *next)
 	PG_END_TRY();
 }
 
-/* Write the new state.  The apply worker is locked out, and the history begins anew. */
+/* Write the new state.  The apply worker is locked out. */
 static void
 write_new_cluster(void *arg)
 {
@@ -191,10 +250,7 @@ write_new_cluster(void *arg)
 		load_snapshot(next);
 	log_store_reset(next);
 	incarnation_forget();
-	table_truncate("events");
-	table_truncate("key_events");
-	state_machine_forget_applied();
-	state_machine_jump(next->base_index);
+	state_machine_jump(next->base_index, &founding.kept);
 	epoch_begin_at_commit();
 }
 
@@ -215,14 +271,33 @@ describe_loss(const FormerMember *former, uint64 applied)
 					applied, former->last_index, damage);
 }
 
+/* Add to the description of a loss what became of the history, if it was not kept. */
+static char *
+add_history_loss(char *loss, const char *damage)
+{
+	const char *lost = founding.kept.last != 0 ? founding.limitation : NULL;
+
+	if (damage != NULL)
+		lost = psprintf("The history was discarded, because it is corrupt: %s.", damage);
+	if (lost == NULL)
+		return loss;
+	ereport(LOG, (errmsg("could not keep all of the history"), errdetail_internal("%s", lost)));
+	return loss == NULL ? pstrdup(lost) : psprintf("%s %s", loss, lost);
+}
+
 static void
 found_cluster(const FormerMember *former, uint64 applied)
 {
 	RaftState  *next = palloc(sizeof(RaftState));
 	Answer		answer = {.kind = ANSWER_INDEX};
+	const char *history_damage = NULL;
 	const char *problem;
 
+	founding.kept = (KeptHistory) {0};
+	if (founding.snapshot[0] == '\0')
+		history_damage = keep_history();
 	worker_begin("founding a new cluster");
+	founding.limitation = history_jump_limitation();
 	founding_describe_cluster(next);
 	if (former->state.node_id != 0 && standing_of(&former->state) != STANDING_UNJOINED)
 		next->cluster_id = cluster_id_draw(&former->state.cluster_id);
@@ -256,7 +331,7 @@ found_cluster(const FormerMember *former, uint64 applied)
 					   UINT64_FORMAT ".",
 					   former->last_index, applied, next->base_index)));
 	answer.index = next->base_index;
-	answer.data = describe_loss(former, applied);
+	answer.data = add_history_loss(describe_loss(former, applied), history_damage);
 	if (answer.data != NULL)
 		answer.length = strlen(answer.data) + 1;
 	request_answer(&founding.request, &answer);

@@ -10,8 +10,8 @@
  *
  * The new cluster is made in one transaction: new cluster id, this node as its only
  * voter, an empty log whose base is ahead of all that the old cluster can have given
- * out, and the applied position there, with the floor of the history.  Whatever else
- * the tables of consensus have is not read, so it does not matter what that is.
+ * out, and the applied position there.  The history is kept unless it is corrupt
+ * (history_jump.h).  Nothing else in the tables of consensus needs to be readable.
  *
  *-------------------------------------------------------------------------
  */

@@ -37,6 +37,7 @@
 #include "miscadmin.h"
 #include "storage/cluster_data.h"
 #include "storage/event_history.h"
+#include "storage/history_jump.h"
 #include "storage/key_request.h"
 #include "storage/key_tombstones.h"
 #include "storage/lmgr.h"
@@ -402,6 +403,9 @@ find_start(const ChangesRequest *request, const AppliedPosition *position, Retur
 	bool		rows_exist = after >= Min(compacted, (int64) position->floor) ||
 		history_is_complete(HISTORY_OF_KEYS, (uint64) after);
 
+	/* No row can show which lost writes a watcher from before a jump has seen. */
+	if (after < compacted - 1 && after < (int64) history_jump_base(GetActiveSnapshot()) - 1)
+		raise_compacted(compacted);
 	if (rows_exist && (request->is_feed || after >= compacted - 1))
 		return after;
 

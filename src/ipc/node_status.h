@@ -203,6 +203,7 @@ typedef struct SharedProgress
 	 * floor.
 	 */
 	pg_atomic_uint64 floor;
+	pg_atomic_uint64 resume_floor;	/* the floor, or a later jump (history_jump.h) */
 	pg_atomic_uint64 history_gone;
 	pg_atomic_uint64 purged;	/* highest revision given to store.compact() */
 

@@ -22,6 +22,12 @@
 
 #define IS_USER_DATA	"pg_catalog.starts_with(section, '" CLUSTER_DATA_USER_PREFIX "')"
 
+/* The section "keys" tells by which rules the keys and their events were classified. */
+#define HISTORY_PREFIX	"history."
+#define KEYS_SECTION	"keys"
+#define IS_HISTORY \
+	"(pg_catalog.starts_with(section, '" HISTORY_PREFIX "') OR section = '" KEYS_SECTION "')"
+
 bool
 cluster_data_exists(void)
 {
@@ -150,14 +156,21 @@ cluster_data_has_user_data(void)
 						   IS_USER_DATA " LIMIT 1") != 0;
 }
 
+bool
+cluster_data_is_history(const char *section)
+{
+	return strncmp(section, HISTORY_PREFIX, strlen(HISTORY_PREFIX)) == 0 ||
+		strcmp(section, KEYS_SECTION) == 0;
+}
+
 void
-cluster_data_forget_cluster(void)
+cluster_data_forget_cluster(bool keep_history)
 {
 	if (!cluster_data_exists())
 		return;
 	SPI_connect();
-	if (SPI_execute("DELETE FROM store.cluster_data WHERE NOT " IS_USER_DATA, false,
-					0) != SPI_OK_DELETE)
+	if (SPI_execute(psprintf("DELETE FROM store.cluster_data WHERE NOT " IS_USER_DATA " AND NOT %s",
+							 keep_history ? IS_HISTORY : "false"), false, 0) != SPI_OK_DELETE)
 		elog(ERROR, "could not delete from store.cluster_data");
 	SPI_finish();
 	CommandCounterIncrement();

@@ -23,7 +23,8 @@
 
 /*
  * Sections with this prefix are user data: backups include them, and a node that has any is
- * not empty.  All others describe one cluster and are dropped when a new one is founded.
+ * not empty.  All others describe one cluster and are dropped when a new one is founded, unless
+ * they describe a history that it keeps.
  */
 #define CLUSTER_DATA_USER_PREFIX	"auth."
 
@@ -56,8 +57,11 @@ extern bool cluster_data_exists(void);
 /* Tell whether there is a record of user data. */
 extern bool cluster_data_has_user_data(void);
 
-/* Delete all but the user data.  The caller computes the state digest afterwards. */
-extern void cluster_data_forget_cluster(void);
+/* Tell whether a section belongs with the rows of the history. */
+extern bool cluster_data_is_history(const char *section);
+
+/* Delete all but the user data and, if kept, the history's.  The caller computes the digest. */
+extern void cluster_data_forget_cluster(bool keep_history);
 
 /* Hash a row as it counts in the state digest. */
 extern uint64 cluster_data_row_digest(const Datum *values, const bool *isnull);

@@ -23,6 +23,7 @@
 #include "storage/event_history.h"
 
 #include "ipc/node_status.h"
+#include "storage/history_jump.h"
 #include "storage/lmgr.h"
 #include "storage/segment_ring.h"
 #include "storage/table_writer.h"
@@ -366,9 +367,8 @@ floor_by_size(void)
 	while (excess > 0 && (segment = segment_after(floor)) != NULL)
 	{
 		if (segment->n_bytes > excess)
-			return segment->first +
-				(uint64) ((segment->last - segment->first) *
-						  ((double) excess / segment->n_bytes));
+			return history_interpolate(segment->first, segment->last,
+									   (double) excess / (double) segment->n_bytes);
 		excess -= segment->n_bytes;
 		floor = segment->last;
 	}

@@ -247,6 +247,29 @@ retention_purged(Snapshot snapshot)
 	return purged;
 }
 
+bool
+retention_is_complete(Snapshot snapshot)
+{
+	List	   *tables = retention_tables();
+	List	   *kinds = NIL;
+	int64		n_bytes = 0;
+	ListCell   *cell;
+
+	cluster_data_scan(snapshot, RANGE_SECTION, enter_range, &kinds);
+	foreach(cell, kinds)
+		n_bytes += ((RetainedKind *) lfirst(cell))->range.n_bytes;
+	foreach(cell, tables)
+	{
+		TableReader reader;
+
+		table_reader_open(&reader, lfirst_oid(cell), snapshot);
+		while (table_reader_next(&reader, ForwardScanDirection))
+			n_bytes -= size_of(&reader);
+		table_reader_close(&reader);
+	}
+	return n_bytes == 0;
+}
+
 /* ------------------------------------------------------------------------
  * Times
  * ------------------------------------------------------------------------

@@ -77,6 +77,9 @@ extern uint64 retention_step(List *kinds, uint64 floor, uint64 wanted);
 /* Apply a compaction, before the floor moves.  Resources must have been flushed. */
 extern void retention_compact(const Command *command, uint64 floor);
 
+/* Tell whether the rows add up to the sizes in the records. */
+extern bool retention_is_complete(Snapshot snapshot);
+
 /* Return the name of the table for one history. */
 extern const char *retention_table(HistoryKind history);
 

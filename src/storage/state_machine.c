@@ -25,6 +25,7 @@
 #include "storage/auth_store.h"
 #include "storage/cluster_data.h"
 #include "storage/event_history.h"
+#include "storage/history_jump.h"
 #include "storage/key_identity.h"
 #include "storage/key_request.h"
 #include "storage/key_tombstones.h"
@@ -290,15 +291,21 @@ state_machine_end(uint64 applied_index)
 	mark_applied(applied_index);
 }
 
-void
-state_machine_forget_applied(void)
+static void
+forget_marks(void)
 {
 	for (int i = 0; i < lengthof(marks_tables); i++)
 		table_truncate(marks_tables[i]);
-	retention_truncate();
 	marks_table = 0;
 	n_marks = 0;
 	floor_index = chain = digest = key_revision = key_floor = 0;
+}
+
+void
+state_machine_forget_applied(void)
+{
+	forget_marks();
+	retention_truncate();
 }
 
 void
@@ -307,7 +314,7 @@ state_machine_clear(void)
 	/* Wait for the apply worker's batch, and keep it out. */
 	LockRelationOid(table_oid("resources"), ShareRowExclusiveLock);
 	table_truncate("leases");
-	cluster_data_forget_cluster();
+	cluster_data_forget_cluster(false);
 	state_machine_forget_applied();
 }
 
@@ -342,17 +349,17 @@ state_machine_auxiliary_digest(Snapshot snapshot)
 }
 
 void
-state_machine_jump(uint64 index)
+state_machine_jump(uint64 index, const KeptHistory *kept)
 {
-	AppliedPosition position = state_machine_open();
+	AppliedPosition position = {.index = index};
 
-	position.index = position.floor = index;
-	position.digest = state_machine_table_digest("resources", NULL, state_machine_row_digest) +
-		state_machine_table_digest("keys", NULL, key_store_row_digest);
+	forget_marks();
 
 	/* This also takes the leases out of the digest until the next command. */
-	cluster_data_forget_cluster();
-	position.digest += state_machine_auxiliary_digest(SnapshotSelf);
+	position.floor = history_jump_add(index, kept);
+	position.digest = state_machine_table_digest("resources", NULL, state_machine_row_digest) +
+		state_machine_table_digest("keys", NULL, key_store_row_digest) +
+		state_machine_auxiliary_digest(SnapshotSelf);
 	position.key_revision = position.key_floor = index;
 	state_machine_move_to(&position);
 }

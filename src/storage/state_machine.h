@@ -129,15 +129,16 @@ extern void state_machine_move_to(const AppliedPosition *position);
 /* Delete what an empty machine may still hold, and start from the beginning of another log. */
 extern void state_machine_clear(void);
 
-/* Forget the applied position. */
+/* Forget the applied position, and the history that is retained by kind. */
 extern void state_machine_forget_applied(void);
 
 /*
- * Make the state as it is, whatever was lost of it, that of a later index, with no
- * history before it. For the raft worker, while everything is applied and the apply
- * worker is about to start anew.
+ * Make the state as it is, whatever was lost of it, that of a later index, with the
+ * history that is kept (history_jump.h).  For the raft worker, while everything is applied
+ * and the apply worker is about to start anew.
  */
-extern void state_machine_jump(uint64 index);
+struct KeptHistory;
+extern void state_machine_jump(uint64 index, const struct KeptHistory *kept);
 
 /* Apply the protocol version that a membership entry announces. */
 extern void state_machine_apply_version(int version);

@@ -33,6 +33,7 @@
 #include "workers/housekeeping.h"
 #include "storage/event_history.h"
 #include "ipc/listeners.h"
+#include "storage/history_jump.h"
 #include "storage/key_identity.h"
 #include "storage/key_store.h"
 #include "storage/log_store.h"
@@ -46,6 +47,7 @@
 #include "common/stats.h"
 #include "storage/ipc.h"
 #include "utils/memutils.h"
+#include "utils/snapmgr.h"
 #include "ipc/watchers.h"
 #include "resource/schema.h"
 #include "resource/work.h"
@@ -93,6 +95,7 @@ static struct
 	uint32		n_answers;
 	uint32		n_changes;		/* entries of the batch with an event */
 	uint64		last_event;		/* of the batch; 0: none */
+	uint64		jump_base;		/* of the last jump in revisions; 0: none */
 	uint64		too_new;		/* the entry we were seen to stop at; 0: none */
 	WatchSet	registrations;	/* the kinds by which others are registered */
 }			worker;
@@ -236,6 +239,13 @@ send_answer(const ProposalAnswer *pending)
 }
 
 static void
+publish_floor(uint64 floor)
+{
+	pg_atomic_write_u64(&progress->floor, floor);
+	pg_atomic_write_u64(&progress->resume_floor, Max(floor, worker.jump_base));
+}
+
+static void
 publish(void)
 {
 	bool		new_term = (pg_atomic_read_u64(&progress->applied_term) != worker.applied_term);
@@ -250,7 +260,7 @@ publish(void)
 	 * for last_event as well: a LISTEN that follows the answer begins behind
 	 * it.
 	 */
-	pg_atomic_write_u64(&progress->floor, state_machine_floor());
+	publish_floor(state_machine_floor());
 	if (worker.last_event != 0)
 		pg_atomic_write_u64(&progress->last_event, worker.last_event);
 	if (worker.last_event != 0 && watch_sets_meet(state_machine_changes(), &worker.registrations))
@@ -405,6 +415,7 @@ typedef struct Opening
 	RaftState	state;
 	AppliedPosition position;
 	uint64		last_event;
+	uint64		jump_base;
 	const char *loss;			/* static; NULL: none */
 	bool		registered;		/* something is, for a kind */
 } Opening;
@@ -416,6 +427,7 @@ read_tables(void *arg)
 
 	log_store_read_state(&opening->state);
 	opening->position = state_machine_open();
+	opening->jump_base = history_jump_base(SnapshotSelf);
 	key_store_look_for_objects();
 	key_identity_open();
 	history_open();
@@ -456,7 +468,8 @@ start_from(const Opening *opening)
 	if (pg_atomic_read_u64(&progress->answered_index) != worker.applied)
 		pg_atomic_fetch_add_u64(&progress->apply_runs, 1);
 	pg_atomic_write_u64(&progress->answered_index, worker.applied);
-	pg_atomic_write_u64(&progress->floor, position->floor);
+	worker.jump_base = opening->jump_base;
+	publish_floor(position->floor);
 	pg_atomic_write_u64(&progress->applied_index, worker.applied);
 	pg_atomic_write_u64(&progress->last_event, worker.last_event);
 	watchers_wake_marked(worker.applied);

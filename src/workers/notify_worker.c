@@ -40,6 +40,7 @@
 #include "lib/stringinfo.h"
 #include "workers/listen_rights.h"
 #include "storage/key_store.h"
+#include "storage/history_jump.h"
 #include "storage/state_machine.h"
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
@@ -51,6 +52,7 @@
 #include "utils/json.h"
 #include "utils/jsonb.h"
 #include "utils/memutils.h"
+#include "utils/snapmgr.h"
 
 /*
  * Events in one transaction, and the rest of what the last index has; fewer, if
@@ -303,7 +305,7 @@ make_room(void)
 static uint64
 look_up_previous(const Scope *scope, uint64 index)
 {
-	uint64		floor = pg_atomic_read_u64(&progress->floor);
+	uint64		floor = pg_atomic_read_u64(&progress->resume_floor);
 	uint64		low = index > LOOK_BACK ? index - LOOK_BACK : 0;
 	uint64		found = 0;
 	const char *fields[] = {scope->origin, scope->api_group, scope->kind, scope->namespace};
@@ -617,6 +619,9 @@ open_notifier(void)
 	worker.notified = pg_atomic_read_u64(&progress->notified_index);
 	if (worker.notified == 0)	/* not since the server started */
 		worker.notified = state_machine_last_event();
+
+	/* An event from before a jump, as "previous", would hide the gap from an old listener. */
+	worker.notified = Max(worker.notified, history_jump_base(GetActiveSnapshot()));
 	worker_commit();
 	pg_atomic_write_u64(&progress->notified_index, worker.notified);
 }

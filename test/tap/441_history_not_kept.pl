@@ -1,0 +1,129 @@
+# A member whose history cannot be kept can still found a cluster, and says what is lost.
+
+use strict;
+use warnings;
+
+use Carp;
+use Guards qw(server outcome sql await disconnect configure);
+use KeyObjects;
+use PostgreSQL::Test::Utils;
+use Test::More;
+
+my $node = server('alone');
+my $COUNTS = q{SELECT (SELECT count(*) FROM store.event_history WHERE namespace = 'n'),
+	(SELECT count(*) FROM store.key_history)};
+my $version = 0;
+
+# Write a resource and a key, with a value that goes to the TOAST table.
+sub write_version
+{
+	my ($kind) = @_;
+
+	$version++;
+	return sql($node, <<"SQL");
+SELECT FROM store.put(object('$kind', 'n', 'a', jsonb_build_object('v',
+	(SELECT string_agg(md5(i || '.$version'), '') FROM generate_series(1, 300) AS i))));
+SELECT FROM put('/registry/' || lower('$kind') || 's/n/k', object('$kind', 'n', 'k'));
+SELECT store.barrier()
+SQL
+}
+
+sub retain_one
+{
+	sql($node, q{SELECT store.retain('ConfigMap', '1 day')});
+	write_version('ConfigMap');
+	configure($node, 'store.history_retention', '1s');
+	await($node, 'a compaction', 'SELECT EXISTS (TABLE store.retained_key_events)');
+	return configure($node, 'store.history_retention', '1h');
+}
+
+# Found a cluster, and return the warnings.
+sub found
+{
+	disconnect($node);
+	my (undef, $base, $warnings) =
+	  $node->psql('postgres', 'SELECT store.restore_as_new_cluster()', on_error_die => 1);
+
+	await($node, 'the new cluster', "SELECT store.barrier() > $base");
+	return $warnings;
+}
+
+# Overwrite the first page of the relation that an expression names.
+sub overwrite
+{
+	my ($relation) = @_;
+	my $path = $node->data_dir . '/' . sql($node, "SELECT pg_relation_filepath($relation)");
+
+	disconnect($node);
+	$node->stop;
+	open my $file, '+<:raw', $path or croak "$path: $!";
+	print {$file} "\xff" x 8192;
+	close $file or croak "$path: $!";
+	$node->start;
+	return await($node, 'the start', q{SELECT state IN ('leader', 'detached') FROM store.status});
+}
+
+sub insist { my ($sql) = @_; return sql($node, "SET allow_system_table_mods = on; $sql") }
+
+sub segment { return '(SELECT tableoid FROM store.events LIMIT 1)' }
+
+sql($node, 'CREATE EXTENSION store');
+KeyObjects::install($node);
+
+write_version('Pod') for 1, 2;
+overwrite(q{'store.events_0_key'});
+unlike(found(), qr/history/, 'a corrupt index costs no history');
+is(sql($node, q{SET enable_seqscan = off; SELECT count(*) FROM store.events WHERE kind = 'Pod'}),
+	2, 'it is rebuilt');
+
+my @damages = (
+	[ 'a missing event', qr/"store.events" lacks revision/, sub {
+		insist('DELETE FROM store.events WHERE resource_version = (SELECT min(resource_version)
+			FROM store.events)') } ],
+	[ 'missing events of keys', qr/"store.key_events" lacks revision/,
+		sub { insist('TRUNCATE store.key_events') } ],
+	[ 'missing retained rows', qr/retained by kind has lost rows/,
+		sub { retain_one(); insist('TRUNCATE store.retained_key_events') } ],
+	[ 'a corrupt segment', qr/invalid page/, sub { overwrite(segment()) } ],
+	[ 'a corrupt value', qr/invalid page/,
+		sub { overwrite('(SELECT reltoastrelid FROM pg_class WHERE oid = ' . segment() . ')') } ],
+	[ 'a lost position', qr/beyond the applied index/, sub {
+		insist('TRUNCATE store.raft_applied_0, store.raft_applied_1');
+		disconnect($node);
+		$node->restart;
+		await($node, 'detaching', q{SELECT state = 'detached' FROM store.status}) } ]);
+
+for my $damage (@damages)
+{
+	my ($name, $reason, $inflict) = @$damage;
+
+	write_version('Pod') for 1, 2;
+	$inflict->();
+	like(found(), qr/The history was discarded, because it is corrupt: .*$reason/,
+		"$name is reported");
+	is(sql($node, "$COUNTS, (SELECT agrees FROM store.verify()), store.get('Pod', 'a', 'n') ? 'v'"),
+		'0|0|t|t', "$name costs the history only");
+}
+
+# Members with an older library may join while the SQL objects are old.
+for my $release ('0.1', '0.2')
+{
+	disconnect($node);
+	$node->safe_psql('postgres', 'DROP SCHEMA public CASCADE; DROP EXTENSION store');
+	$node->safe_psql('postgres', "CREATE SCHEMA public; CREATE EXTENSION store VERSION '$release'");
+	await($node, "release $release", 'SELECT store.barrier() > 0');
+	sql($node, q{SELECT store.retain('ConfigMap', '1 day')}) if $release ne '0.1';
+	my $old = sql($node, q{SELECT max((store.put(jsonb_build_object('apiVersion', 'v1', 'kind', kind,
+		'metadata', '{"namespace": "n", "name": "a"}'::jsonb))).resource_version)
+		FROM unnest('{Pod,ConfigMap}'::text[]) AS kind});
+
+	like(found(), qr/history.*because the extension is at version $release/, "$release: a warning");
+	like(outcome($node, "SELECT FROM store.watch($old)"), qr/^RS410/, "$release: no old watch");
+	is(sql($node, "SELECT max(floor) > $old FROM store.raft_applied_0"),
+		't', "$release: nor with an older library");
+}
+is(sql($node, q{SELECT type FROM store.changes('-infinity', kind => 'ConfigMap')}),
+	'ADDED', 'with the objects of 0.2, retained kinds keep their history');
+disconnect($node);
+
+done_testing();
