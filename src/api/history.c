@@ -178,7 +178,7 @@ store_check_revision(PG_FUNCTION_ARGS)
 						   bounds.position.index),
 				 errhint("Call store.wait_for() in an earlier transaction.")));
 
-	/* store.compact() can put the start on a skipped revision, which store.revision_at() returns. */
+	/* store.compact() can put the start on a skipped revision, and a time can map to that. */
 	jump = history_jump_over(GetActiveSnapshot(), (uint64) revision);
 	if (jump != NULL && (uint64) revision != bounds.start.floor)
 		ereport(ERROR,

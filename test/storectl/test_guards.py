@@ -97,6 +97,27 @@ class Guards(unittest.TestCase):
         with self.assertRaisesRegex(CommandError, "could not advance"):
             self.settle(write_at=60, is_past=False)
 
+    def test_cutover_reads_back_its_result(self):
+        plain, leased = cutover.Stored(b"v", 9, 0), cutover.Stored(b"v", 9, 7)
+        listed = {b"/r/a": plain, b"/r/b": leased}
+
+        def finish(stored):
+            job = cutover.Cutover(Mock(target=Mock(contents=lambda: dict(stored))))
+            job.listed = listed
+            job.finish()
+            return job.target.state.phase
+
+        self.assertEqual(finish(listed), "finished")
+        self.assertEqual(finish({b"/r/a": plain}), "finished")
+        for stored in (
+            {b"/r/b": leased},
+            listed | {b"/r/a": plain._replace(digest=b"w")},
+            listed | {b"/r/a": plain._replace(mod_revision=8)},
+            listed | {b"/r/b": plain},
+            listed | {b"/r/c": plain},
+        ):
+            self.assertRaisesRegex(CommandError, "changed during the cutover", finish, stored)
+
     def test_announced_address_cannot_weaken_tls(self):
         with patch("psycopg2.connect") as connect, patch.object(Session, "has_extension"):
             Session({"sslmode": "verify-full"}).to_address("host=b sslmode=disable")

@@ -229,7 +229,7 @@ is(sql(q{SELECT count(*) FROM store.keys WHERE position('/red' IN key) > 0}), 0,
 
 # Cutover
 my @cutover = (@blue, qw(--cutover --yes --dsn=password=secret));
-fails([ @blue, '--cutover' ], 5, qr/discards its history/, 'advancing asks first');
+fails([ @blue, '--cutover' ], 5, qr/rebuilds the other members/, 'advancing asks first');
 request('lease/grant', ID => 7, TTL => 9000);
 my $last = put_all('x', 7, 'leased/1', 'leased/2');
 converges('the mirror continues after a failed cutover');
@@ -255,7 +255,7 @@ my ($code, $out, $err) = capture("$FindBin::RealBin/../../contrib/kubernetes/etc
 like("$code $err$out", qr{^0 .*left out: /bootstrap/.*\n314 keys, the same}, 'etcd-copy');
 $_->stop for $new->nodes;
 
-# A new server advances its revisions first, and so keeps the history.
+# A new server advances its revisions first, and so rewrites no key.
 $node = StoreCluster->server('single');
 sql('CREATE EXTENSION store');
 succeeds([ @mirror, '--cutover', '--dsn=port=' . $node->port ], 'migration in one step');

@@ -42,7 +42,7 @@ like("$status $error", qr/^2 (?!.*hunter2).*an endpoint must be/s, 'a URL is not
 
 {
 	local $ENV{grpc_proxy} = 'http://127.0.0.1:' . PostgreSQL::Test::Cluster::get_free_port();
-	fails([@blue], 5, qr/discards its history/, 'a first copy asks, and uses no proxy');
+	fails([@blue], 5, qr/rebuilds the other members/, 'a first copy asks, and uses no proxy');
 }
 is($node->safe_psql('postgres', q{SELECT count(*) FROM store.key_events WHERE key = '/green/a'}),
 	1, 'a first copy keeps the history of keys');

@@ -37,11 +37,11 @@ KeyObjects::install($_) for $source, $node;
 sql(q{SELECT store.put(object('ConfigMap', 'n', 'mine'))});
 sql(q{SELECT put('/registry/' || i % 4, 'x') FROM generate_series(1, 200) AS i}, $source);
 
-# Advancing the revisions discards the history.
-refuses(\&history, [ @cutover, '--advance-revisions' ], 5, qr/discards/, '--advance-revisions');
+# Advancing the revisions founds a new cluster.
+refuses(\&history, [ @cutover, '--advance-revisions' ], 5, qr/rebuilds/, '--advance-revisions');
 refuses(\&history, [ @cutover, qw(--advance-revisions -y --dsn=user=copier) ],
 	1, qr/requires a superuser/, 'a role that could not finish advancing');
-refuses(\&history, [@cutover], 5, qr/discards/, 'a store with resources');
+refuses(\&history, [@cutover], 5, qr/rebuilds/, 'a store with resources');
 is(phase(), 'following', 'a failed cutover releases the mirror');
 
 sql(q{SELECT put('/registry/sealed', 'k8s:enc:aesgcm:v1:k:x')}, $source);

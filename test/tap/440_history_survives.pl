@@ -75,7 +75,7 @@ SELECT c FROM store.changes(store.history_start('ConfigMap'), '$until', 'ConfigM
 SELECT o FROM store.objects_at($old) AS o ORDER BY kind, name;
 SELECT o FROM store.objects_at('$old_at') AS o ORDER BY kind, name;
 SELECT o FROM store.objects_at('$retained_at', 'ConfigMap') AS o ORDER BY name;
-SELECT store.revision_at('$old_at'), store.revision_at('$retained_at', 'ConfigMap');
+SELECT store.revision_at('$old_at');
 SELECT e FROM store.event_history AS e WHERE resource_version <= $last ORDER BY resource_version;
 SELECT e FROM store.state_history AS e WHERE resource_version <= $last ORDER BY resource_version;
 SELECT e FROM store.key_history AS e WHERE revision <= $last ORDER BY revision;
@@ -120,7 +120,7 @@ my $base = found($restored, 'restore_as_new_cluster()');
 is(sql($restored, $HISTORY), $history, 'a restored base backup has its history');
 refuses_old_clients($restored, 'restored');
 like(outcome($restored, "SELECT FROM store.objects_at($lost)"),
-	qr/^RS410: .* not part of this cluster's history/, 'a lost revision is not given another state');
+	qr/^RS410: .* not part of this cluster's history/, 'a lost revision is refused');
 is(sql($restored, 'SELECT compacted_revision FROM store.status'),
 	$base, 'the status tells where watches resume');
 

@@ -113,8 +113,8 @@ for my $release ('0.1', '0.2')
 	$node->safe_psql('postgres', "CREATE SCHEMA public; CREATE EXTENSION store VERSION '$release'");
 	await($node, "release $release", 'SELECT store.barrier() > 0');
 	sql($node, q{SELECT store.retain('ConfigMap', '1 day')}) if $release ne '0.1';
-	my $old = sql($node, q{SELECT max((store.put(jsonb_build_object('apiVersion', 'v1', 'kind', kind,
-		'metadata', '{"namespace": "n", "name": "a"}'::jsonb))).resource_version)
+	my $old = sql($node, q{SELECT max((store.put(jsonb_build_object('apiVersion', 'v1',
+		'kind', kind, 'metadata', '{"namespace": "n", "name": "a"}'::jsonb))).resource_version)
 		FROM unnest('{Pod,ConfigMap}'::text[]) AS kind});
 
 	like(found(), qr/history.*because the extension is at version $release/, "$release: a warning");

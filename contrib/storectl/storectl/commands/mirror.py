@@ -97,6 +97,7 @@ def run(options: Namespace) -> Exit:
 
     # Other commands import this module too, and should neither need gRPC nor wait for it.
     from storectl.etcd import MIRROR_RECORDS, shown
+    from storectl.mirror import revisions
     from storectl.mirror.cutover import Cutover
     from storectl.mirror.follower import Finished, Follower
     from storectl.mirror.target import Conflict, Target
@@ -116,6 +117,9 @@ def run(options: Namespace) -> Exit:
         return Exit.OK
 
     follower = Follower(options, read_login(options))
+    session = connect(options)
+    with closing(session.connection):
+        revisions.resume(session, options)
     try:
         if options.cutover:
             with follower.connected():

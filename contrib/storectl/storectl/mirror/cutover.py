@@ -17,7 +17,7 @@ from storectl.etcd_messages import delete, pb, put
 from storectl.mirror import revisions
 from storectl.mirror.feed import Feed
 from storectl.mirror.follower import Follower
-from storectl.mirror.target import FLUSH_REQUESTS, decode
+from storectl.mirror.target import FLUSH_REQUESTS, Stored, decode
 
 # Longer than the 2 s between the leader election writes of Kubernetes' controllers.
 QUIET_SECONDS = 2.5
@@ -32,6 +32,7 @@ class Cutover:
         self.target = follower.target
         self.count = 0
         self.leased: dict[bytes, int] = {}
+        self.listed: dict[bytes, Stored] = {}  # the source's keys, under the store's names
         self.outdated: set[bytes] = set()  # keys with a lower mod_revision than in the source
 
     def catch_up(self, feed: Feed, *, must_be_quiet: bool) -> int:
@@ -64,6 +65,7 @@ class Cutover:
                 listed.append((key, hashlib.sha256(value).digest(), kv.mod_revision, kv.lease))
         stored, different = contents.result(), []
         self.count, self.leased, self.outdated = len(listed), {}, set()
+        self.listed = {entry[0]: Stored(*entry[1:]) for entry in listed}
         for key, digest, mod_revision, lease in listed:
             ours = stored.pop(key, None)
             if ours is None or ours.digest != digest or ours.lease:
@@ -76,6 +78,23 @@ class Cutover:
             names = ", ".join(map(shown, different[:5]))
             message = f"keys that differ from the source: {len(different)}, including {names}"
             raise CommandError(message, "Add --relist to overwrite the store's copy.")
+
+    def check_result(self) -> None:
+        """Read back what clients will find.  Only keys with a lease can have gone meanwhile."""
+        stored, wrong = self.target.contents(), []
+        for key, theirs in self.listed.items():
+            ours = stored.pop(key, None)
+            if ours is None:
+                is_right = bool(theirs.lease)
+            else:
+                is_same = (ours.digest, bool(ours.lease)) == (theirs.digest, bool(theirs.lease))
+                is_right = is_same and ours.mod_revision >= theirs.mod_revision
+            if not is_right:
+                wrong.append(key)
+        if wrong := sorted([*wrong, *stored]):
+            message = f"keys that changed during the cutover: {len(wrong)}, such as"
+            hint = "Stop the store's clients of this prefix, and repeat the command with --relist."
+            raise CommandError(f"{message} {shown(wrong[0])}", hint)
 
     def grant(self, ttls: dict[int, int]) -> dict[int, int]:
         """Create leases, and return the store's ID for each of the source's."""
@@ -121,6 +140,8 @@ class Cutover:
                 for key in keys[lease]:
                     self.target.add([put(key, lease=ours, ignore_value=True)])
             self.target.commit()
+        self.target.commit()
+        self.check_result()
         if self.target.state.gap:
             self.target.close_gap()
         self.target.state.revision, self.target.state.phase = revision, "finished"
@@ -137,7 +158,7 @@ class Cutover:
             revision = self.catch_up(feed, must_be_quiet=True)
             if not revisions.is_past(self.target, revision):
                 revisions.confirm_advance(self.target, self.follower.options)
-                revisions.advance(self.target)
+                revisions.advance(self.target, self.follower.options)
             for key in sorted(self.outdated):
                 self.target.add([put(key, ignore_value=True)])
             self.target.commit()
