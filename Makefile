@@ -113,6 +113,7 @@ endif
 # TAP tests start servers of their own with what is installed in $(bindir).
 # The longest ones come first, so that nobody waits for one of them at the end.
 TAP_LONGEST = $(patsubst %,test/tap/%.pl,093_torture 060_copy 071_amnesia_peers \
+	480_operator_torture \
 	136_etcd_locks 103_docs 070_amnesia 030_determinism 007_lifecycle 051_membership_refusals \
 	160_rolling_upgrade 220_storectl_cluster 211_founding_faults 380_access_matrix)
 TAP_TESTS_FILES = $(TAP_LONGEST) \
@@ -176,6 +177,7 @@ help:
 	@echo 'make kubernetes-undelete restore a namespace under real controllers'
 	@echo 'make kubernetes-compare  the same CRDs and objects through SQL and kube-apiserver'
 	@echo 'make drill           Kubernetes and Patroni through reloads, restarts and replacements'
+	@echo 'make operator-torture  storectl commands and machine failures at random (SEEDS=n)'
 	@echo 'make patroni         Patroni, with the endpoint for its etcd'
 	@echo 'make container       build contrib/container, and run three members of it (as root)'
 	@echo 'make languages       operators and programs in Python, Go, JavaScript and Java'

@@ -1,0 +1,95 @@
+"""One seeded sequence: a deployment, and episodes that each end with a healthy cluster."""
+
+import random
+import re
+import signal
+from collections.abc import Callable, Sequence
+from pathlib import Path
+from types import FrameType
+
+import checks
+import disasters
+import processes
+import routine
+from checks import Violation
+from installation import Installation
+from premises import Premises
+from runbook import Runbook
+from waiting import wait_until
+
+Episode = Callable[[Runbook, random.Random], None]
+
+DEPLOYMENTS: list[Episode] = [routine.deploy, routine.grow]
+WEIGHTS: dict[Episode, int] = dict([*routine.WEIGHTS.items(), *disasters.WEIGHTS.items()])
+EPISODES = {episode.__name__: episode for episode in (*DEPLOYMENTS, *WEIGHTS)}
+TIME_LIMIT_SECONDS = 900
+CRASH = re.compile(rb"^TRAP: .*|.*PANIC: .*|.*by signal (4|6|7|8|11)\b.*", re.MULTILINE)
+
+
+def plan(seed: int, length: int) -> list[str]:
+    choices = random.Random(seed)
+    episodes = choices.choices(list(WEIGHTS), list(WEIGHTS.values()), k=length)
+    return [episode.__name__ for episode in (choices.choice(DEPLOYMENTS), *episodes)]
+
+
+def audit(site: Premises) -> None:
+    """Check the healthy cluster against everything that was ever acknowledged."""
+    for machine in site.machines:
+        if machine not in site.members.values():
+            machine.wipe()
+    site.workload.flush()
+    checks.check_one_cluster(site.ledger.acks[:])
+    owed = site.ledger.owed()
+    contents: dict[str, int] = {}
+    for name, machine in site.members.items():
+        client = site.clients[machine]
+        wait_until(f"{name} serves", client.serves)
+        contents = client.contents()
+        site.ledger.check_contents(f"member {name}", owed, contents)
+        site.ledger.check_history(f"member {name}", contents, client.history())
+    site.ledger.close(owed, contents)
+    site.cluster = next(iter(site.scene().values())).cluster
+    site.await_writes(site.members.values())
+
+
+def check_logs(site: Premises) -> None:
+    for machine in site.machines:
+        machine.save_log()
+        if machine.log.exists() and (match := CRASH.search(machine.log.read_bytes())):
+            raise Violation("crash", f"{machine}: {match[0].decode(errors='replace')}")
+
+
+def interrupt(number: int, _frame: FrameType | None) -> None:
+    if number == signal.SIGALRM:
+        raise Violation("progress", f"the sequence takes more than {TIME_LIMIT_SECONDS} s")
+    raise SystemExit(128 + number)
+
+
+def run(seed: int, names: Sequence[str], directory: Path, programs: Installation) -> None:
+    """Print a transcript, and raise a Violation for the first rule that is broken."""
+    processes.adopt_orphans()
+    for number in (signal.SIGALRM, signal.SIGTERM):
+        signal.signal(number, interrupt)
+    signal.alarm(TIME_LIMIT_SECONDS)
+    site = Premises(directory, programs)
+    try:
+        for index, name in enumerate(names):
+            site.say(f"=== {name}")
+            # Separate generators, so that timing in one episode changes no choice in the next.
+            runbook = Runbook(site, f"{seed} {index}")
+            EPISODES[name](runbook, random.Random(f"{seed} {index}"))
+            runbook.repair()
+            audit(site)
+        acks, lost = len(site.ledger.acks), len(site.ledger.written_off)
+        site.say(f"{acks} writes acknowledged, {lost} lost with an excuse")
+    except Violation:
+        for host, look in site.scene().items():
+            site.say(f"{host}: {look}")
+        raise
+    finally:
+        signal.alarm(0)
+        for number in (signal.SIGINT, signal.SIGTERM):
+            signal.signal(number, signal.SIG_IGN)
+        site.workload.stop()
+        processes.end_descendants()
+    check_logs(site)
