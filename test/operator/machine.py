@@ -119,7 +119,7 @@ class Machine:
         image.path.rename(self.data)
         # Real machines have the same paths, and listen on whatever address they have.
         settings = self.data / "store.conf"
-        lines = settings.read_text().replace(f"{image.directory}/", f"{self.directory}/")
+        lines = settings.read_text().replace(str(image.directory), str(self.directory))
         settings.write_text(
             "".join(
                 line.replace(image.host, self.host) if "listen" in line.split()[0] else line

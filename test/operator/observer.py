@@ -1,6 +1,6 @@
 """Looks at servers through their Unix sockets, independently of storectl and of partitions."""
 
-from contextlib import suppress
+import select
 from typing import Any
 
 import psycopg2
@@ -44,12 +44,14 @@ class Client:
         )
         self.connection.autocommit = True
 
-    def query(self, text: str, *arguments: object) -> list[tuple[Any, ...]]:
-        if self.connection is not None and not self.connection.closed:
-            # Notice a server that has restarted since the last query.
-            with suppress(psycopg2.Error), self.connection.cursor() as cursor:
-                cursor.execute("SELECT")
+    def is_connected(self) -> bool:
+        """An idle session has input only if the server has ended it."""
         if self.connection is None or self.connection.closed:
+            return False
+        return not select.select([self.connection], [], [], 0)[0]
+
+    def query(self, text: str, *arguments: object) -> list[tuple[Any, ...]]:
+        if not self.is_connected():
             self.connect()
         with self.connection.cursor() as cursor:
             cursor.execute(text, arguments or None)
