@@ -86,3 +86,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: {{ $value }} bytes are free where its {{ $labels.place }} is"
           description: "Below store.min_free_space it refuses writes; doc/operations.md says what to do."
+      - alert: StoreBackupTooOld
+        expr: >-
+          count(store_health_level) unless (time() - max(store_backup_last_success_timestamp_seconds) < 26 * 3600)
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: "no backup of the store has been reported for 26 hours"
+          description: "See journalctl -u store-backup, and Scheduled backups in doc/disaster-recovery.md."

@@ -5,7 +5,8 @@
 TOOLS_DIR ?= $(datadir)/store
 TOOLS_BINDIRS ?= $(bindir) $(if $(filter /usr/lib/postgresql/%,$(bindir)),/usr/local/bin)
 TOOLS_PROGRAMS = storectl/bin/storectl kubernetes/manifests kubernetes/etcd-copy
-TOOLS_DATA_DIRS = monitoring storectl/storectl storectl/storectl/commands storectl/storectl/manifest \
+TOOLS_DATA_DIRS = monitoring systemd \
+	storectl/storectl storectl/storectl/commands storectl/storectl/manifest \
 	storectl/storectl/mirror
 
 # "make install with_tools=no" installs the extension alone.
@@ -25,6 +26,6 @@ install-tools:
 		ln -sfr '$(DESTDIR)$(TOOLS_DIR)/storectl/bin/storectl' '$(DESTDIR)'$$dir/ || exit; done
 
 uninstall-tools:
-	rm -rf $(foreach dir,storectl kubernetes monitoring,'$(DESTDIR)$(TOOLS_DIR)/$(dir)')
+	rm -rf $(foreach dir,storectl kubernetes monitoring systemd,'$(DESTDIR)$(TOOLS_DIR)/$(dir)')
 	-rmdir '$(DESTDIR)$(TOOLS_DIR)'
 	rm -f $(foreach dir,$(TOOLS_BINDIRS),'$(DESTDIR)$(dir)/storectl')

@@ -197,6 +197,7 @@ SELECT * FROM pg_temp.attempts('{default}', ARRAY[
 	$$SELECT store_internal.raft_evict(gen_random_uuid(), 'a', 'b', 'c')$$,
 	$$SELECT store.export_access()$$,
 	$$SELECT store.snapshot()$$,
+	$$SELECT store.snapshot_with_history()$$,
 	$$SELECT store_internal.raft_client_urls()$$,
 	$$CALL store_internal.raft_stream()$$]);
 -- nor steer the cluster, or make and mend nodes

@@ -128,7 +128,7 @@ check_restore(const char *path)
 					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 					 errmsg("cannot restore a snapshot on a node that has data"),
 					 errhint("Restore it into a new cluster.")));
-		revision = backup_file_check(path);
+		revision = backup_file_check(path).revision;
 	}
 	PG_CATCH();
 	{
@@ -169,6 +169,10 @@ store_restore_snapshot(PG_FUNCTION_ARGS)
 		PG_RETURN_INT64((int64) revision);
 	request_begin(&id);
 	request_call(QUEUED_RECOVER, &id, (char *) &request, sizeof(request), &answer);
+	if (answer.data != NULL)
+		ereport(WARNING,
+				(errmsg("could not restore all of the snapshot"),
+				 errdetail_internal("%s", answer.data)));
 	wait_until_attached();
 	PG_RETURN_INT64((int64) answer.index);
 }

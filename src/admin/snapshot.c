@@ -24,6 +24,7 @@
 #include "utils/snapmgr.h"
 
 STORE_FUNCTION(store_snapshot);
+STORE_FUNCTION(store_snapshot_with_history);
 STORE_FUNCTION(store_etcd_snapshot);
 
 /* Fields of a SnapshotResponse. */
@@ -64,6 +65,19 @@ may_read_all(const EtcdClient *client, Snapshot snapshot)
 	return allowed;
 }
 
+/* Tell whether the current role may read both states of every event in the file. */
+static bool
+may_read_history(Snapshot snapshot)
+{
+	bool		allowed;
+
+	PushActiveSnapshot(snapshot);
+	allowed = export_sees_all("event_history", snapshot) &&
+		export_sees_all("state_history", snapshot) && export_sees_all("key_history", snapshot);
+	PopActiveSnapshot();
+	return allowed;
+}
+
 static void
 end_stream(Datum writer)
 {
@@ -72,20 +86,25 @@ end_stream(Datum writer)
 
 /* Authorize a client and begin the file.  Returns NULL, or why it is refused. */
 static const EtcdError *
-begin_stream(FunctionCallInfo fcinfo, const EtcdClient *client)
+begin_stream(FunctionCallInfo fcinfo, const EtcdClient *client, bool with_history)
 {
 	FuncCallContext *stream = SRF_FIRSTCALL_INIT();
 	const EtcdError *error = client->error;
-	Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());
-	uint64		revision = state_machine_position(snapshot).index;
+	Snapshot	snapshot;
 
+	/* Segments that are locked before the snapshot is taken keep all events above its floor. */
+	if (with_history)
+		(void) history_hold(0);
+	snapshot = RegisterSnapshot(GetLatestSnapshot());
 	if (error == NULL && !may_read_all(client, snapshot))
+		error = &ETCD_DENIED;
+	if (error == NULL && with_history && !may_read_history(snapshot))
 		error = &ETCD_DENIED;
 	if (error == NULL)
 	{
 		MemoryContext caller = MemoryContextSwitchTo(stream->multi_call_memory_ctx);
 
-		stream->user_fctx = backup_writer_open(snapshot, revision);
+		stream->user_fctx = backup_writer_open(snapshot, with_history);
 		MemoryContextSwitchTo(caller);
 		RegisterExprContextCallback(castNode(ReturnSetInfo, fcinfo->resultinfo)->econtext,
 									end_stream, PointerGetDatum(stream->user_fctx));
@@ -112,8 +131,8 @@ next_chunk(FunctionCallInfo fcinfo, BackupWriter *writer, Bytes *chunk)
 	return false;
 }
 
-Datum
-store_snapshot(PG_FUNCTION_ARGS)
+static Datum
+return_chunk(FunctionCallInfo fcinfo, bool with_history)
 {
 	FuncCallContext *stream;
 	Bytes		chunk;
@@ -125,10 +144,12 @@ store_snapshot(PG_FUNCTION_ARGS)
 
 		/* Wait as store.read_consistency requires. */
 		UnregisterSnapshot(api_snapshot_at(0, &position));
-		if (begin_stream(fcinfo, &client) != NULL)
+		if (begin_stream(fcinfo, &client, with_history) != NULL)
 			ereport(ERROR,
 					(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 					 errmsg("permission denied to save a snapshot"),
+					 with_history ?
+					 errdetail("The role must be able to read all resources and keys and their history, and to manage etcd users if there are any.") :
 					 errdetail("The role must be able to read all resources and keys, and to manage etcd users if there are any."),
 					 errhint("Use store.grant_read(), also with kind => 'Secret', and store.grant_keys().")));
 	}
@@ -136,6 +157,18 @@ store_snapshot(PG_FUNCTION_ARGS)
 	if (!next_chunk(fcinfo, stream->user_fctx, &chunk))
 		SRF_RETURN_DONE(stream);
 	SRF_RETURN_NEXT(stream, bytes_to_datum(chunk));
+}
+
+Datum
+store_snapshot(PG_FUNCTION_ARGS)
+{
+	return return_chunk(fcinfo, false);
+}
+
+Datum
+store_snapshot_with_history(PG_FUNCTION_ARGS)
+{
+	return return_chunk(fcinfo, true);
 }
 
 Datum
@@ -152,7 +185,8 @@ store_etcd_snapshot(PG_FUNCTION_ARGS)
 
 		api_check_argument(fcinfo, 0, "role");
 		(void) etcd_open_view(&view, true);
-		error = begin_stream(fcinfo, client_identify(&view, text_to_cstring(PG_GETARG_TEXT_PP(0))));
+		error = begin_stream(fcinfo, client_identify(&view, text_to_cstring(PG_GETARG_TEXT_PP(0))),
+							 false);
 		etcd_close_view(&view);
 	}
 	stream = SRF_PERCALL_SETUP();

@@ -216,7 +216,7 @@ load_snapshot(RaftState *next)
 
 	PG_TRY();
 	{
-		uint64		base;
+		BackupOrigin origin;
 
 		/* A write may have been applied since the session checked. */
 		PushActiveSnapshot(GetLatestSnapshot());
@@ -224,8 +224,13 @@ load_snapshot(RaftState *next)
 			elog(ERROR, "the node is no longer empty");
 		PopActiveSnapshot();
 		state_machine_clear();
-		base = choose_base(backup_file_load(founding.snapshot, &founding.request));
-		next->base_index = Max(next->base_index, base);
+		origin = backup_file_load(founding.snapshot, &founding.request);
+		next->base_index = Max(next->base_index, choose_base(origin.revision));
+		founding.kept = origin.history;
+
+		/* Members of the cluster that saved the file must retire if they return. */
+		if (origin.has_cluster_id)
+			next->cluster_id = cluster_id_draw(&origin.cluster_id);
 		CommandCounterIncrement();
 	}
 	PG_CATCH();

@@ -19,8 +19,10 @@
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "storage/backup_file.h"
+#include "storage/cluster_data.h"
 #include "storage/fd.h"
 #include "storage/table_writer.h"
+#include "utils/builtins.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
 
@@ -50,24 +52,33 @@ allocate_or_refuse(Size size)
 	return palloc(size);
 }
 
-/* Every table has columns of all types in turn, and every other one is nullable. */
+/* The column types of the tables, in capitals where null is refused. */
+static const char *const shapes[][2] = {
+	{"resources", "TTTtTJULLLjlj"}, {"keys", "BBLLLL"}, {"leases", "LLLT"}, {"cluster_data", "TBB"},
+	{"events_all", "LTTTTtTJTLIlj"}, {"retained_events_all", "LTTTTtTJTLIlj"},
+	{"key_events", "LIBOLblllltttttt"}, {"retained_key_events", "LIBOLblllltttttt"}
+};
+
 Relation
 table_open_existing(Oid table, LOCKMODE lockmode)
 {
+	static const char letters[] = "tblujio";
 	static const FormData_pg_attribute columns[] = {
 		{.atttypid = TEXTOID, .attlen = -1}, {.atttypid = BYTEAOID, .attlen = -1},
 		{.atttypid = INT8OID, .attlen = 8}, {.atttypid = UUIDOID, .attlen = UUID_LEN},
-		{.atttypid = JSONBOID, .attlen = -1}
+		{.atttypid = JSONBOID, .attlen = -1}, {.atttypid = INT4OID, .attlen = 4},
+		{.atttypid = BOOLOID, .attlen = 1}
 	};
+	const char *shape = shapes[table][1];
 	TupleDescData header = {.natts = N_COLUMNS};
 	Relation	relation = palloc0(sizeof(RelationData));
 
 	relation->rd_att = palloc0(TupleDescSize(&header));
 	relation->rd_att->natts = N_COLUMNS;
-	for (int i = 0; i < N_COLUMNS; i++)
+	for (int i = 0; shape[i] != '\0'; i++)
 	{
-		*TupleDescAttr(relation->rd_att, i) = columns[i % lengthof(columns)];
-		TupleDescAttr(relation->rd_att, i)->attnotnull = i % 2 == 1;
+		*TupleDescAttr(relation->rd_att, i) = columns[strchr(letters, shape[i] | 0x20) - letters];
+		TupleDescAttr(relation->rd_att, i)->attnotnull = shape[i] < 'a';
 	}
 	return relation;
 }
@@ -75,7 +86,31 @@ table_open_existing(Oid table, LOCKMODE lockmode)
 Oid
 table_oid(const char *name)
 {
-	return InvalidOid;
+	Oid			table = 0;
+
+	while (strcmp(shapes[table][0], name) != 0)
+		table++;
+	return table;
+}
+
+bool
+cluster_data_is_history(const char *section)
+{
+	return section[0] == 'h';
+}
+
+char *
+text_to_cstring(const text *value)
+{
+	Size		length = VARSIZE(value) - VARHDRSZ;
+
+	return memcpy(palloc0(length + 1), VARDATA(value), length);
+}
+
+struct varlena *
+pg_detoast_datum_copy(struct varlena *value)
+{
+	return memcpy(palloc(VARSIZE(value)), value, VARSIZE(value));
 }
 
 void
@@ -163,7 +198,7 @@ fuzz_one(const char *data, Size length)
 	REQUIRE(input != NULL);
 	if (sigsetjmp(refused, 0) == 0)
 	{
-		REQUIRE(backup_file_check("input") <= PG_INT64_MAX / 2);
+		REQUIRE(backup_file_check("input").revision <= PG_INT64_MAX / 2);
 		REQUIRE(n_hashed + PG_SHA256_DIGEST_LENGTH == length && n_hashed % 512 == 0);
 	}
 	REQUIRE(fclose(input) == 0);

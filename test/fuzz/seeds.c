@@ -191,14 +191,17 @@ write_credentials(void)
 	write_seed("auth", 0, commands, sizeof(commands) - 1);
 }
 
-/* A backup snapshot with one record, in the third table. */
+/* A backup snapshot with a history record and a cluster ID. */
 static void
 write_backup(void)
 {
-	char		file[512 + 32] = "STORESNP\0\0\0\1" "\0\0\0\0\0\0\0\7" "\0\0\0\0\0\0\0\0"
-		"\3" "\0\0\0\1t" "\0\0\0\1b" "\xff\xff\xff\xff" "\0\0\0\20";
+	char		file[512 + 32] = "STORESNP\0\0\0\2" "\0\0\0\0\0\0\0\7" "\0\0\0\0\0\0\0\0"
+		"\0\0\0\0\0\0\0\3" "\0\0\0\0\0\0\0\0"
+		"\11" "\0\0\0\11history.x" "\0\0\0\1n" "\0\0\0\10abcdefgh"
+		"\4" "\0\0\0\10snapshot" "\0\0\0\12cluster_id"
+		"\0\0\0\44" "01234567-89ab-cdef-0123-456789abcdef";
 
-	file[512 - sizeof(int64) - 1] = 1;
+	file[512 - sizeof(int64) - 1] = file[512 - 1] = 1;
 	write_seed("backup", 0, file, sizeof(file));
 }
 

@@ -127,11 +127,13 @@ class Guards(unittest.TestCase):
     def test_incomplete_snapshot_replaces_no_file(self):
         with tempfile.TemporaryDirectory() as directory:
             path = Path(directory, "backup")
-            path.write_bytes(b"previous")
-            with patch.multiple(snapshot, connect=Mock(), download=lambda _: [b"STORESNP"]):
-                with self.assertRaisesRegex(CommandError, "truncated"):
-                    snapshot.save(Namespace(file=path))
-            self.assertEqual(path.read_bytes(), b"previous")
+            previous = b"STORESNP\0\0\0\1".ljust(544, b"\0")
+            path.write_bytes(previous)
+            options = Namespace(file=path, keep=None, history=False)
+            download = Mock(return_value=[previous[:-1] + b"x"])
+            with patch.multiple(snapshot, connect=Mock(), download=download):
+                self.assertRaisesRegex(CommandError, "truncated", snapshot.save, options)
+            self.assertEqual(path.read_bytes(), previous)
 
     def test_root_writes_as_the_owner_of_the_server(self):
         data = MagicMock(**{"stat.return_value.st_uid": 70})

@@ -224,6 +224,7 @@ my @calls = (
 	'SELECT store.changes(store.history_start())',
 	q{SELECT store.retain('Pod', '1 day'); TABLE store.retention; SELECT store.retain('Pod', NULL)},
 	q{SELECT store.snapshot(), store_internal.etcd_snapshot('postgres')},
+	q{SELECT store.snapshot_with_history()},
 	'SELECT store.check_members(), store.export_access(), store_internal.raft_probe()',
 	q{SELECT store.field('{}', '{a}'), store.field_index_ddl('Pod', '{a}')},
 	'TABLE store.certificates; TABLE store.member_config',

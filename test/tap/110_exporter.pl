@@ -79,6 +79,7 @@ my $dashboard = decode_json(slurp_file("$contrib/dashboard.json"));
 my @shown = map { $_->{expr} } map { @{ $_->{targets} } } @{ $dashboard->{panels} };
 my @watched = slurp_file("$contrib/alerts.yaml") =~ /expr: (?:>-\n\s+)?(.*)/g;
 my %metric = map { $_ => 1 } map { /\b(store_\w+)/g } @shown, @watched;
+delete $metric{store_backup_last_success_timestamp_seconds};    # from the node exporter
 cmp_ok(scalar keys %metric, '>', 15, 'rules and dashboard look at much');
 is(join(' ', grep { !defined value($_) } sort keys %metric), '', 'all of it is there');
 

@@ -58,6 +58,7 @@ my %FUNCTIONS = (
 		qw(grant_privileges revoke_privileges check_holder)),
 	find_garbage => [ 'garbage', q{'{}', 1, 0} ],
 	snapshot => [ 'read', '', 'partly' ], etcd_snapshot => [ 'keys', 'current_user', 'partly' ],
+	snapshot_with_history => [ 'read', '', 'partly' ],
 	restore_snapshot => [ 'superuser', q{'missing', true} ],
 	export_access => [ 'peer', '', 'partly' ],
 	history_start => [ 'read', '' ], revision_at => [ 'read', 'now()' ],

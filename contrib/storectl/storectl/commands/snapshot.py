@@ -1,28 +1,29 @@
 """Save, inspect or restore a backup of all data.
 
   storectl snapshot save backup.snapshot
+  storectl snapshot save backups --keep 28 --history
   storectl snapshot status backup.snapshot
   storectl snapshot restore backup.snapshot
 
 The file is the same as that of "etcdctl snapshot save".  It holds resources,
-keys, leases and etcd users, but no history and no PostgreSQL roles or grants.
-Restoring requires a superuser, and a cluster or a first member without data.
+keys, leases, etcd users and optionally the history, but no PostgreSQL roles or
+grants.  Restoring requires a superuser, and a cluster or a first member without
+data.  If it is interrupted, repeat it.
 """
 
-import os
-import tempfile
 from argparse import ArgumentParser, Namespace
 from collections.abc import Iterable, Iterator
 from contextlib import closing
+from dataclasses import replace
 from pathlib import Path
 
 import psycopg2
 
-from storectl import arguments
+from storectl import arguments, backup_files, cluster_id, recording
+from storectl.bundle import Bundle
 from storectl.database import Session, connect
 from storectl.errors import CommandError, Exit
-from storectl.files import sync_directory
-from storectl.output import Table, confirm, progress, report
+from storectl.output import Table, confirm, progress, report, warn
 from storectl.refounding import Refounding
 from storectl.snapshot_file import MEGABYTE, SnapshotFile, read_chunks
 
@@ -51,6 +52,13 @@ def configure(parser: ArgumentParser) -> None:
     for run in (save, status, restore):
         action = actions.add_parser(run.__name__, help=run.__doc__, description=run.__doc__)
         action.add_argument("file", type=Path)
+        if run is save:
+            text = "include the recent history, and that retained by kind"
+            action.add_argument("--history", action="store_true", help=text)
+            text = "save a dated file in this directory, and keep the cluster's newest COUNT there"
+            action.add_argument("--keep", type=int, metavar="COUNT", help=text)
+            text = "after success, write the time here for Prometheus' node exporter"
+            action.add_argument("--metrics-file", type=Path, metavar="FILE", help=text)
         if run is restore:
             text = "the file is on the server already, which is faster than uploading it"
             action.add_argument("--on-server", action="store_true", help=text)
@@ -71,33 +79,54 @@ def with_progress(activity: str, chunks: Iterable[bytes]) -> Iterator[bytes]:
 def show(options: Namespace, file: SnapshotFile) -> Exit:
     summary = file.summary()
     rows = [[name.upper() for name in summary], list(summary.values())]
-    report(options, summary, Table().format(rows))
+    report(options, summary | {"file": file.path}, Table().format(rows))
     return Exit.OK
 
 
-def download(session: Session) -> Iterator[bytes]:
+def download(session: Session, *, with_history: bool) -> Iterator[bytes]:
+    function = "store.snapshot_with_history()" if with_history else "store.snapshot()"
+    if with_history and not session.value("SELECT to_regprocedure(%s)", function):
+        hint = "Run ALTER EXTENSION store UPDATE, or omit --history."
+        raise CommandError("saving the history requires version 0.3 of the extension", hint)
     with session.transaction():
-        session.rows("DECLARE chunks NO SCROLL CURSOR FOR SELECT store.snapshot()")
+        session.rows(f"DECLARE chunks NO SCROLL CURSOR FOR SELECT {function}")
         while chunk := session.value("FETCH chunks"):
             yield bytes(chunk)
 
 
+def check_cluster(options: Namespace, file: SnapshotFile) -> None:
+    bundle = options.certs and Bundle.load(options.certs)
+    if bundle and file.cluster_id and not bundle.accepts(file.cluster_id):
+        raise CommandError(
+            f"the server belongs to cluster {file.cluster_id}, but {bundle.directory} is for"
+            f" cluster {bundle.cluster_id}; nothing was saved",
+            'Check "storectl status". After a restore, copy the certificate directory again.',
+        )
+
+
 def save(options: Namespace) -> Exit:
-    """Save a snapshot.  An existing file is replaced only by a complete one."""
+    """Save a snapshot.  It replaces only an earlier snapshot of the same cluster."""
     path = options.file.resolve()
-    if path.exists() and not path.is_file():
-        raise CommandError(f"{path} is not a regular file")
-    with tempfile.TemporaryDirectory(dir=path.parent, prefix=f".{path.name}.") as directory:
-        part = Path(directory) / path.name
-        part.touch(0o600)
-        with part.open("wb") as stream:
-            stream.writelines(with_progress("saved", download(connect(options))))
-            stream.flush()
-            os.fsync(stream.fileno())
-        file = SnapshotFile.verify(part)
-        part.replace(path)
-    sync_directory(path.parent)
-    return show(options, file)
+    is_dated = options.keep is not None
+    if not is_dated:
+        backup_files.existing(path)  # to fail early
+    elif options.keep < 1 or not path.is_dir():
+        raise CommandError("--keep needs a positive count and a directory", code=Exit.USAGE)
+    session = connect(options)
+    chunks = with_progress("saved", download(session, with_history=options.history))
+    with backup_files.received(path if is_dated else path.parent, chunks) as file:
+        # A server of release 0.2 does not name its cluster in the file.
+        new = replace(file, cluster_id=file.cluster_id or session.cluster_id())
+        check_cluster(options, new)
+        saved = replace(file, path=path / backup_files.dated_name(file) if is_dated else path)
+        backup_files.publish(new, saved.path)
+    if is_dated and saved.cluster_id:
+        backup_files.prune(saved, path, options.keep)
+    elif is_dated:
+        warn("no snapshots were deleted, because those of release 0.2 do not name their cluster")
+    if options.metrics_file:
+        backup_files.write_metrics(options.metrics_file, saved)
+    return show(options, saved)
 
 
 def status(options: Namespace) -> Exit:
@@ -144,6 +173,8 @@ def load(job: Refounding, options: Namespace) -> None:
 
 def check_contents(job: Refounding, file: SnapshotFile, *, is_resumed: bool) -> None:
     """Count the restored objects, including those that clients have changed since."""
+    if file.cluster_id and not cluster_id.succeeds(job.cluster_id(), file.cluster_id):
+        warn("this server's release cannot retire the snapshot's cluster; keep its members off")
     (found,) = job.founder.rows(RESTORED, file.revision)
     wrong = [name for name in ("resources", "keys") if found[name] != file.counts[name]]
     if job.is_finished and (found["changed"] or wrong):
@@ -176,9 +207,13 @@ def restore(options: Namespace) -> Exit:
             for member in (job.founder, *job.others.values()):
                 delete_upload(member)
         job.rebuild()
+        recording.record(job.founder, options.certs, is_new=True)
         check_contents(job, file, is_resumed=is_resumed)
         job.finish()
         revision = job.founder.value("SELECT compacted_revision FROM store.status")
         result = {"revision": revision, "cluster_id": job.cluster_id()}
-    report(options, result, f"restored; revisions continue after {revision}")
+    text = f"restored; revisions continue after {revision}"
+    if options.certs:
+        text += "\nThe cluster has a new ID. Copy the certificate directories to their users again."
+    report(options, result, text)
     return Exit.OK

@@ -1,0 +1,111 @@
+"""Writes snapshot files without losing good ones, and prunes a directory of them."""
+
+import fcntl
+import os
+import tempfile
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+
+from storectl.cluster_id import founding_time
+from storectl.errors import CommandError
+from storectl.files import sync_directory, write_file
+from storectl.output import progress
+from storectl.snapshot_file import SnapshotFile
+
+PART_PREFIX = ".storectl-snapshot-part-"
+METRIC = "store_backup_last_success_timestamp_seconds"
+
+
+def delete_abandoned_parts(directory: Path) -> None:
+    """Delete what killed commands have left.  A running command holds a lock on its part."""
+    for path in directory.glob(f"{PART_PREFIX}*"):
+        with suppress(OSError):
+            descriptor = os.open(path, os.O_RDWR | os.O_NOFOLLOW | os.O_NONBLOCK)
+            try:
+                fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                path.unlink()
+            finally:
+                os.close(descriptor)
+
+
+@contextmanager
+def received(directory: Path, chunks: Iterable[bytes]) -> Iterator[SnapshotFile]:
+    """Write a private, temporary file and verify it.  It is deleted unless it is published."""
+    delete_abandoned_parts(directory)
+    descriptor, name = tempfile.mkstemp(dir=directory, prefix=PART_PREFIX)
+    with os.fdopen(descriptor, "wb") as stream:
+        try:
+            fcntl.flock(stream, fcntl.LOCK_EX)
+            stream.writelines(chunks)
+            stream.flush()
+            os.fsync(descriptor)
+            yield SnapshotFile.verify(Path(name))
+        finally:
+            Path(name).unlink(missing_ok=True)
+
+
+def kept(reason: str) -> CommandError:
+    return CommandError(f"{reason}, and was kept", "Choose another name, or move that file away.")
+
+
+def existing(path: Path) -> SnapshotFile | None:
+    """Describe the file that is to be replaced, and refuse anything but a snapshot."""
+    if not path.exists() or (path.is_file() and path.stat().st_size == 0):
+        return None
+    try:
+        return SnapshotFile.peek(path)
+    except CommandError as error:
+        raise kept(str(error)) from None
+
+
+def check_supersedes(new: SnapshotFile, old: SnapshotFile) -> None:
+    """Even a recovered successor counts as another cluster: it can lack the file's writes."""
+    if old.cluster_id and new.cluster_id:
+        if old.cluster_id != new.cluster_id:
+            raise kept(f"{old.path} is of cluster {old.cluster_id}, not {new.cluster_id}")
+    elif new.cluster_id and founding_time(new.cluster_id) > old.saved_at.timestamp():
+        raise kept(f"{old.path} is older than this cluster")
+    elif new.is_empty and not old.is_empty:
+        raise kept(f"{old.path} has data, unlike this cluster")
+    if old.revision > new.revision:
+        raise kept(f"{old.path} has revision {old.revision}, later than {new.revision}")
+
+
+def publish(new: SnapshotFile, path: Path) -> None:
+    if old := existing(path):
+        check_supersedes(new, old)
+    new.path.replace(path)
+    sync_directory(path.parent)
+
+
+def dated_name(file: SnapshotFile) -> str:
+    return f"store-{file.saved_at:%Y%m%dT%H%M%SZ}-{file.revision}.snapshot"
+
+
+def prune(latest: SnapshotFile, directory: Path, count: int) -> None:
+    """Keep a snapshot that was just verified and published, and its cluster's newest others."""
+    assert count >= 1 and latest.cluster_id is not None
+    others = []
+    for path in directory.glob("store-*.snapshot"):
+        with suppress(CommandError, OSError):
+            file = SnapshotFile.peek(path)
+            is_ours = path.name == dated_name(file) and not path.is_symlink()
+            if is_ours and file.cluster_id == latest.cluster_id and path.name != dated_name(latest):
+                others.append(file)
+    others.sort(key=lambda file: file.saved_at, reverse=True)
+    for file in others[count - 1 :]:
+        file.path.unlink(missing_ok=True)
+        progress(f"deleted {file.path}")
+
+
+def write_metrics(path: Path, file: SnapshotFile) -> None:
+    """Write the format of the node exporter's textfile collector."""
+    lines = (
+        f"# HELP {METRIC} When the newest verified snapshot was taken.",
+        f"# TYPE {METRIC} gauge",
+        f"{METRIC} {int(file.saved_at.timestamp())}",
+    )
+    if path.exists() and METRIC.encode() not in (path.read_bytes() or METRIC.encode()):
+        raise kept(f"{path} is not a metrics file of this command")
+    write_file(path, "".join(f"{line}\n" for line in lines).encode(), 0o644)
