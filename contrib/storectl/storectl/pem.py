@@ -91,7 +91,8 @@ def key_block(path: Path) -> bytes:
 
 
 def encode_key(key: PrivateKey) -> bytes:
-    return key.private_bytes(PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())
+    form = serialization.PrivateFormat.PKCS8
+    return bytes(key.private_bytes(PEM, form, serialization.NoEncryption()))
 
 
 @cache

@@ -34,7 +34,7 @@ def host_names(certificate: x509.Certificate) -> list[str]:
 
 def public_key(holder: x509.Certificate | PrivateKey) -> bytes:
     form = serialization.PublicFormat.SubjectPublicKeyInfo
-    return holder.public_key().public_bytes(serialization.Encoding.DER, form)
+    return bytes(holder.public_key().public_bytes(serialization.Encoding.DER, form))
 
 
 def is_issued_by(certificate: x509.Certificate, issuer: x509.Certificate) -> bool:
@@ -183,7 +183,7 @@ class Authority:
         path, key_path = directory / "ca.crt", directory / "ca.key"
         copies = [each for each in (path, *sorted(directory.glob("*/ca.crt"))) if each.exists()]
         if copies and not key_path.exists():
-            hint = f"Restore the key of the CA, or use another directory for a new cluster. {ROTATE}"
+            hint = f"Restore the CA's key, or use another directory for a new cluster. {ROTATE}"
             raise CommandError(f"{key_path} does not exist", hint)
         key = pem.read_key(key_path, is_ca=True) if key_path.exists() else generate_key()
         trust = copies[0].read_bytes() if copies else pem.encode([generate_ca(key, days)])

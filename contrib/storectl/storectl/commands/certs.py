@@ -9,6 +9,10 @@ to its machine and run "storectl init" on it, also after a renewal.  The "admin"
 directory logs in as a superuser; keep it and ca.key off the members.
 Valid certificates are kept unless --renew is given or their hosts change.
 To use your own CA, first put it into the directory as ca.crt and ca.key.
+
+--rotate-ca replaces the CA without downtime, in the steps trust, reissue, drop
+and finish.  Each is safe to repeat, checks that the running members have
+installed the previous one, and says what to do next.
 """
 
 from argparse import ArgumentParser, Namespace
@@ -19,8 +23,16 @@ from storectl.bundle import MEMBER_SYNTAX, Member, check_host
 from storectl.errors import CommandError, Exit
 from storectl.issuing import Request, certificates_of, issue
 from storectl.output import Table, report
+from storectl.rotation import RETIRED, STEPS, Rotation, command
+from storectl.rotation_checks import Survey
 
 MAX_DAYS = 36500
+INSTALL = 'Copy the directory of each member to it, and run "storectl init" there.'
+OUTCOMES = {
+    "trust": "All directories trust the old and the new CA.",
+    "reissue": "All directories have certificates of the new CA.",
+    "drop": "All directories trust only the new CA.",
+}
 
 
 def configure(parser: ArgumentParser) -> None:
@@ -33,12 +45,97 @@ def configure(parser: ArgumentParser) -> None:
     add("--database", help="database that holds the store (default: postgres)")
     add("--days", type=int, default=Request.days, help="validity (default: %(default)s)")
     add("--renew", action="store_true", help="reissue all certificates")
+    add = parser.add_argument_group("CA rotation").add_argument
+    add("--rotate-ca", choices=(*STEPS, "cancel"), help="the step to take")
+    add("--ca-cert", type=Path, metavar="FILE", help="new CA, with its chain (default: generated)")
+    add("--ca-key", type=Path, metavar="FILE", help="key of the new CA")
+    add("--allow-partial", action="store_true", help="proceed although members are unreachable")
     arguments.define(parser, run, connects=False)
+
+
+def check_options(options: Namespace) -> None:
+    changes = (options.members, options.client, options.san, options.forget, options.database)
+    for is_wrong, message in (
+        (options.rotate_ca and (any(changes) or options.renew), "--rotate-ca changes nothing else"),
+        (bool(options.ca_cert) != bool(options.ca_key), "--ca-cert and --ca-key need each other"),
+        (options.ca_cert and options.rotate_ca != "trust", '--ca-cert needs "--rotate-ca trust"'),
+        (options.allow_partial and not options.rotate_ca, "--allow-partial needs --rotate-ca"),
+    ):
+        if is_wrong:
+            raise CommandError(message, code=Exit.USAGE)
+
+
+def advance(rotation: Rotation, options: Namespace) -> list[str]:
+    """Take the next step if the members are ready for it.  Return those that were skipped."""
+    survey = Survey(rotation)
+    obstacles = {member.name: survey.obstacle(member) for member in survey.sessions}
+    if lines := "".join(f"\n{name}: {reason}" for name, reason in obstacles.items() if reason):
+        raise CommandError(f'the step "{rotation.step}" is not installed:{lines}', INSTALL)
+    if survey.unreachable and not options.allow_partial:
+        raise CommandError(
+            f"could not check {', '.join(survey.unreachable)}",
+            'With --allow-partial, these members are cut off until you run "storectl init" there.',
+            Exit.UNAVAILABLE,
+        )
+    if options.rotate_ca == "finish":
+        survey.end_old_sessions()
+    else:
+        if options.rotate_ca == "drop":
+            survey.warn_of_old_clients()
+        rotation.enter(options.rotate_ca)
+    return survey.unreachable
+
+
+def start(rotation: Rotation, options: Namespace) -> None:
+    if rotation.step is None:
+        rotation.begin(options.ca_cert and (options.ca_cert, options.ca_key))
+    elif options.ca_key and pem.key_block(options.ca_key) != rotation.read("new.key"):
+        hint = f"Finish it, or run {command('cancel')}."
+        raise CommandError("a rotation to another CA is in progress", hint)
+    else:
+        rotation.write()
+
+
+def rotate(options: Namespace) -> Exit:
+    rotation, wanted = Rotation(options.dir, options.days), options.rotate_ca
+    skipped: list[str] = []
+    text = None
+    if wanted == "trust":
+        start(rotation, options)
+    elif rotation.step is None:
+        is_done = wanted == "finish" and any(options.dir.glob(f"{RETIRED}.*"))
+        if not (is_done or wanted == "cancel"):
+            raise CommandError("no rotation is in progress", f"Begin with {command('trust')}.")
+        text = "No rotation is in progress."
+    elif wanted == "cancel":
+        rotation.cancel()
+        text = f"All directories trust only the old CA.\n{INSTALL}"
+    else:
+        following = STEPS[STEPS.index(rotation.step) + 1]
+        if STEPS.index(wanted) > STEPS.index(following):
+            raise CommandError(f'the next step is "{following}"', f"Run {command(following)}.")
+        rotation.write()
+        if wanted == following:
+            skipped = advance(rotation, options)
+        if wanted == "finish" and not skipped:
+            text = f"The rotation is finished. The old CA is kept in {rotation.retire()}."
+    step = rotation.step
+    next_step = step and STEPS[STEPS.index(step) + 1]
+    if step and next_step:
+        text = (
+            f"{OUTCOMES[step]}\n{INSTALL}\n"
+            f"Give each client its directory, and then run {command(next_step)}."
+        )
+    report(options, {"next": next_step, "unreachable": skipped}, str(text))
+    return Exit.DEGRADED if skipped else Exit.OK
 
 
 def run(options: Namespace) -> Exit:
     if not 1 <= options.days <= MAX_DAYS:
         raise CommandError(f"--days must be between 1 and {MAX_DAYS}", code=Exit.USAGE)
+    check_options(options)
+    if options.rotate_ca:
+        return rotate(options)
     for host in options.san:
         check_host(host)
     request = Request(

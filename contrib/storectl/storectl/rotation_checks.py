@@ -1,0 +1,143 @@
+"""Checks that running members have installed a step of a CA rotation.
+
+Files show what a member will present to the others, and new connections show what it has loaded.
+"""
+
+import http.client
+import time
+from contextlib import closing
+
+import psycopg2
+from cryptography import x509
+from psycopg2.extensions import parse_dsn
+
+from storectl import pem, pki
+from storectl.bundle import ADMIN_ROLE, PEER_ROLE, Member
+from storectl.database import Session, describe
+from storectl.errors import CommandError
+from storectl.handshake import Identity, client_context, private_file
+from storectl.output import warn
+from storectl.rotation import Rotation
+
+# The etcd endpoint looks for changed files twice a second.
+RELOAD_SECONDS = 3
+OTHER_CERTIFICATES = """
+    FROM pg_stat_activity JOIN pg_stat_ssl USING (pid)
+    WHERE client_serial <> ALL (%s::numeric[]) AND pid <> pg_backend_pid()
+"""
+
+
+def installed(session: Session, *names: str) -> list[list[x509.Certificate]]:
+    """Read the files that some settings or peer options name."""
+    peer = parse_dsn(session.value("SHOW store.peer_options"))
+    paths = [peer.get(n) or session.value("SELECT current_setting(%s, true)", n) for n in names]
+    read = "SELECT pg_read_binary_file(%s)"
+    return [pem.parse_certificates(bytes(session.value(read, p)), p) for p in paths if p]
+
+
+class Survey:
+    """Sessions with all members that can be reached."""
+
+    def __init__(self, rotation: Rotation) -> None:
+        self.rotation = rotation
+        self.admin = rotation.admin
+        self.new = rotation.new_authority()
+        key = pki.generate_key()
+        self.newcomer = Identity(self.new.issue(key, ADMIN_ROLE), pem.encode_key(key))
+        self.sessions: dict[Member, Session] = {}
+        self.unreachable: list[str] = []
+        for member in self.admin.members:
+            parameters = self.admin.address(member) | self.admin.credentials()
+            try:
+                self.sessions[member] = Session(parameters)
+            except psycopg2.OperationalError as error:
+                warn(f"{member.name}: {describe(error)}")
+                self.unreachable.append(member.name)
+        actual = {row["name"] for session in self.sessions.values() for row in session.members()}
+        if unlisted := ", ".join(sorted(actual - {member.name for member in self.admin.members})):
+            hint = 'Add each with "storectl certs NAME=HOST", and run "storectl init" there.'
+            raise CommandError(f"{rotation.directory} lacks these members: {unlisted}", hint)
+
+    def refusals(self, member: Member, trust: bytes, identity: Identity) -> dict[str, str | None]:
+        """Open a connection to each TLS port, and return the errors."""
+        errors: dict[str, str | None] = {"PostgreSQL": None}
+        with (
+            private_file(trust) as root,
+            private_file(identity.certificate) as certificate,
+            private_file(identity.key) as key,
+        ):
+            files = {"sslrootcert": root, "sslcert": certificate, "sslkey": key}
+            try:
+                Session(self.sessions[member].parameters | files).connection.close()
+            except psycopg2.OperationalError as error:
+                errors["PostgreSQL"] = describe(error)
+        listen = self.sessions[member].value("SHOW store.etcd_listen")
+        if f":{member.etcd_port}" in listen and "http://" not in listen:
+            tls = client_context(trust, identity)
+            address = (member.host, member.etcd_port)
+            client = http.client.HTTPSConnection(*address, timeout=10, context=tls)
+            errors["the etcd endpoint"] = None
+            try:
+                with closing(client):
+                    client.request("GET", "/version")
+                    client.getresponse().read()
+            except (OSError, http.client.HTTPException) as error:
+                errors["the etcd endpoint"] = str(error)
+        return errors
+
+    def file_obstacle(self, session: Session) -> str | None:
+        step, chain = self.rotation.step, set(map(pki.public_key, self.new.chain))
+        for file in installed(session, "ssl_ca_file", "store.etcd_client_ca", "sslrootcert"):
+            keys = set(map(pki.public_key, file))
+            if not keys >= chain:
+                return "does not trust the new CA"
+            old = pem.read_certificates(self.rotation.state / "old.crt")
+            if step == "drop" and (keys - chain) & set(map(pki.public_key, old)):
+                return "still trusts the old CA"
+        for file in installed(session, "ssl_cert_file", "sslcert"):
+            if step != "trust" and not pki.is_issued_by(file[0], self.new.chain[0]):
+                return "still has a certificate of the old CA"
+        return None
+
+    def connection_obstacle(self, member: Member) -> str | None:
+        rotation = self.rotation
+        trust = self.new.trust if rotation.step == "trust" else rotation.read("new.crt")
+        for port, error in self.refusals(member, trust, self.newcomer).items():
+            if error:
+                return f"a connection to {port} with the new CA failed: {error}"
+        if rotation.step == "drop" and not rotation.shares_root():
+            old = Identity.read(rotation.state / "admin.crt")
+            for port, error in self.refusals(member, trust, old).items():
+                if not error:
+                    return f"{port} still accepts certificates of the old CA"
+        return None
+
+    def obstacle(self, member: Member) -> str | None:
+        """Tell what a member lacks of the current step."""
+        if reason := self.file_obstacle(self.sessions[member]):
+            return reason
+        deadline = time.monotonic() + RELOAD_SECONDS
+        while (reason := self.connection_obstacle(member)) and time.monotonic() < deadline:
+            time.sleep(0.25)
+        return reason
+
+    def current_serials(self) -> list[int]:
+        """pg_stat_ssl truncates issuers, and two CAs may have one name.  Serials are random."""
+        paths = (bundle.directory / "client.crt" for bundle in self.rotation.bundles)
+        return [pem.read_certificates(path)[0].serial_number for path in paths]
+
+    def warn_of_old_clients(self) -> None:
+        query = f"SELECT string_agg(DISTINCT usename, ', ') {OTHER_CERTIFICATES} AND usename <> %s"
+        for member, session in self.sessions.items():
+            if roles := session.value(query, self.current_serials(), PEER_ROLE):
+                warn(f"{member.name}: sessions of these roles use previous certificates: {roles}")
+
+    def end_old_sessions(self) -> None:
+        """PostgreSQL verifies a certificate only once.  Members reconnect at once."""
+        serials = self.current_serials()
+        for member, session in self.sessions.items():
+            pids = session.value(f"SELECT array_agg(pid) {OTHER_CERTIFICATES}", serials) or []
+            session.rows("SELECT pg_terminate_backend(pid, 10000) FROM unnest(%s::int[]) pid", pids)
+            if session.value(f"SELECT true {OTHER_CERTIFICATES} AND pid = ANY (%s)", serials, pids):
+                message = f'sessions with old certificates remain on member "{member.name}"'
+                raise CommandError(message, "Repeat the command.")
