@@ -30,7 +30,7 @@ my @GRANTS = (
 	[ ['admin'], admin => '' ],
 	[ ['peer'], peer => '' ],
 	[ [qw(peer --member node)], peer => 'member => (SELECT node_id::int FROM store.status)' ],
-	[ [qw(peer --member 7)], peer => 'member => 7' ]);
+	[ [qw(peer --member 1)], peer => 'member => 1' ]);
 my $ACCESS = 'SELECT statement FROM store.export_access()';
 my %covered;
 
@@ -61,8 +61,33 @@ fails([ qw(grant app), @{ $_->[0] } ], $_->[1], $_->[2], "@{ $_->[0] } is refuse
   for [ [qw(write --any-origin)], 2, qr/--any-origin does not apply/ ],
   [ [qw(read-keys --hex --key 0g)], 2, qr/not hexadecimal/ ],
   [ [qw(peer --member other)], 1, qr/not a member/ ],
+  [ [qw(peer --member 99)], 1, qr/not a member/ ],
+  [ [qw(read-keys --key b --range-end b)], 2, qr/range is empty/ ],
   [ [qw(peer --revoke)], 2, qr/DROP OWNED/ ],
   [ [qw(admin --revoke)], 1, qr/no such grant/ ];
 is(sql($ACCESS), $before, 'a refusal changes nothing');
+
+sql('ALTER DATABASE postgres SET default_transaction_read_only = on');
+succeeds([qw(grant app monitor)], "the database's owner cannot make storectl read-only");
+sql('BEGIN READ WRITE; ALTER DATABASE postgres RESET ALL; COMMIT');
+fails([qw(grant app monitor --create)], 1, qr/cannot log in/, 'a role without LOGIN');
+
+# The trigger fires at commit, and so stands for a session that revokes just afterwards.
+sql(q{CREATE TABLE granted (); CREATE FUNCTION note() RETURNS event_trigger LANGUAGE plpgsql
+		AS 'BEGIN INSERT INTO public.granted DEFAULT VALUES; END';
+	CREATE FUNCTION undo() RETURNS trigger LANGUAGE plpgsql
+		AS 'BEGIN DROP OWNED BY app; RETURN NULL; END';
+	CREATE CONSTRAINT TRIGGER undo AFTER INSERT ON granted INITIALLY DEFERRED
+		FOR EACH ROW EXECUTE FUNCTION undo();
+	CREATE EVENT TRIGGER note ON ddl_command_end WHEN TAG IN ('GRANT') EXECUTE FUNCTION note()});
+fails([qw(grant app read)], 1, qr/another session changed role/, 'a grant is read back');
+sql('DROP EVENT TRIGGER note');
+
+sql(q{ALTER SYSTEM SET store.initial_cluster = 'node=127.0.0.1:} . $node->port
+	  . q{,lost=127.0.0.1:} . PostgreSQL::Test::Cluster::get_free_port() . q{'});
+$node->reload;
+$node->poll_query_until('postgres', q{SELECT current_setting('store.initial_cluster') ~ 'lost'})
+  or die 'the setting was not reloaded';
+fails([qw(grant app read)], 4, qr/not granted on lost/, 'a declared member is missing');
 
 done_testing();

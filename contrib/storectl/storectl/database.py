@@ -28,7 +28,10 @@ SETTINGS = """
     SET transform_null_equals = off;
     SELECT set_config('role', 'none', false) FROM pg_db_role_setting, pg_database AS d
     WHERE (setrole, setdatabase, datname) = (0, d.oid, current_database())
-        AND 'role=' || current_setting('role') = ANY (setconfig)
+        AND 'role=' || current_setting('role') = ANY (setconfig);
+    SELECT set_config(name, boot_val, false) FROM pg_settings
+    WHERE source = 'database' AND current_setting('is_superuser')::boolean AND name IN (
+        'default_transaction_read_only', 'default_transaction_isolation', 'synchronous_commit')
 """
 
 

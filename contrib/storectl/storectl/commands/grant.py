@@ -28,7 +28,7 @@ from storectl import arguments
 from storectl.bundle import CERTIFICATE_GROUP, PASSWORD_GROUP
 from storectl.database import Session, connect, describe
 from storectl.errors import CommandError, Exit
-from storectl.output import report
+from storectl.output import report, warn
 
 # The options that each kind of access accepts, named like the arguments of its SQL function.
 SCOPES = {
@@ -43,6 +43,19 @@ SCOPES = {
 # Options that modify an argument.
 MODIFIERS = {"any_origin": "origin", "from_key": "range_end", "hex": "key"}
 DROP_OWNED = 'Run DROP OWNED BY on one member, then "storectl member sync".'
+INACTIVE = ("starting", "unjoined", "detached")
+
+# All that the grant functions and create_role() change for a role, in any version.
+HOLDINGS = """
+    WITH r AS (SELECT * FROM pg_roles WHERE oid = to_regrole(quote_ident(%s)))
+    SELECT concat_ws(' ', 'policy', polrelid, polname) AS item
+    FROM pg_policy, r WHERE r.oid = ANY (polroles)
+    UNION SELECT concat_ws(' ', 'privilege', classid, objid) FROM pg_shdepend, r
+    WHERE (refobjid, deptype) = (r.oid, 'a')
+        AND dbid = (SELECT oid FROM pg_database WHERE datname = current_database())
+    UNION SELECT 'group ' || roleid FROM pg_auth_members, r WHERE member = r.oid
+    UNION SELECT 'setting ' || unnest(setconfig) FROM pg_db_role_setting, r WHERE setrole = r.oid
+"""
 
 
 def configure(parser: ArgumentParser) -> None:
@@ -92,6 +105,10 @@ def call(options: Namespace) -> tuple[str, dict[str, object]]:
         scope["origin"] = None
     if options.from_key:
         scope["range_end"] = b"\0"
+    end = scope.get("range_end", b"\0")
+    if not options.revoke and end != b"\0" and end <= scope.get("key", b""):
+        hint = "--range-end must sort after --key. For all keys from --key on, use --from-key."
+        raise CommandError("the key range is empty", hint, Exit.USAGE)
     level, _, keys = options.access.partition("-")
     if keys:
         scope["access"] = level
@@ -99,11 +116,34 @@ def call(options: Namespace) -> tuple[str, dict[str, object]]:
 
 
 def node_id(session: Session, member: str) -> int:
-    """A number need not be the ID of a member yet."""
     ids: dict[str, int] = {row["name"]: row["node_id"] for row in session.members()}
-    if member not in ids and not member.isdecimal():
-        raise CommandError(f'"{member}" is not a member')
-    return ids[member] if member in ids else int(member)
+    ids = {str(number): number for number in ids.values()} | ids
+    if member not in ids:
+        raise CommandError(f'"{member}" is not a member', "Use a name or node ID of store.members.")
+    return ids[member]
+
+
+def reach_members(entry: Session) -> tuple[dict[str, Session], list[str]]:
+    """Count a member as unreachable if another node, or an emptied one, has its address."""
+    sessions, unreachable = entry.to_all_members()
+    cluster_id = entry.status()["cluster_id"]
+    for name, session in list(sessions.items()):
+        status = session.status()
+        if (status["name"], status["cluster_id"]) != (name, cluster_id):
+            warn(f"{name}: the server at its address is not that member of this cluster")
+            unreachable.append(name)
+            del sessions[name]
+    return sessions, unreachable
+
+
+def expected_members(session: Session) -> set[str]:
+    entries = session.value("SHOW store.initial_cluster").split(",")
+    declared = {entry.partition("=")[0].strip() for entry in entries if entry.strip()}
+    return declared | {member["name"] for member in session.members()}
+
+
+def holdings(session: Session, role: str) -> set[str]:
+    return {row["item"] for row in session.rows(HOLDINGS, role)}
 
 
 def check_function(session: Session, member: str, function: str) -> None:
@@ -142,9 +182,9 @@ def create_role(session: Session, name: str, verifier: str | None) -> None:
 def run(options: Namespace) -> Exit:
     function, scope = call(options)
     entry = connect(options)
-    if entry.status()["state"] in ("starting", "unjoined", "detached"):
+    if entry.status()["state"] in INACTIVE:
         raise CommandError("this node is not an active member", code=Exit.UNAVAILABLE)
-    sessions, unreachable = entry.to_all_members()
+    sessions, unreachable = reach_members(entry)
     if unreachable and not options.allow_partial:
         hint = "Nothing was changed. Use --allow-partial to change the other members."
         raise CommandError(f"could not connect to {', '.join(unreachable)}", hint, Exit.UNAVAILABLE)
@@ -159,24 +199,46 @@ def run(options: Namespace) -> Exit:
         if not (creates or options.revoke or has_role(session, options.role)):
             hint = "Use --create or --password-stdin."
             raise CommandError(f'role "{options.role}" does not exist on member "{name}"', hint)
+        can_log_in = "SELECT rolcanlogin FROM pg_roles WHERE oid = to_regrole(quote_ident(%s))"
+        if creates and session.value(can_log_in, options.role) is False:
+            hint = "Give it LOGIN with ALTER ROLE, or omit --create and --password-stdin."
+            raise CommandError(f'role "{options.role}" cannot log in on member "{name}"', hint)
 
-    done: list[str] = []
+    done: dict[str, tuple[set[str], set[str]]] = {}  # holdings before and after
     for name, session in sessions.items():
         try:
             with session.transaction():
+                before = holdings(session, options.role)
                 if creates:
                     create_role(session, options.role, verifier)
                 session.rows(query, options.role, *scope.values())
-            done.append(name)
+                after = holdings(session, options.role)
+            done[name] = (before, after)
         except psycopg2.Error as error:
             if not (options.revoke and error.pgcode == UNDEFINED_OBJECT):
                 hint = f"Members changed so far: {', '.join(done) or 'none'}."
                 raise CommandError(f"{name}: {describe(error)}", hint) from None
     if not done:
-        hint = "Use the same options as for the grant."
+        hint = "Unless it is already revoked, use the same options as for the grant."
         raise CommandError(f'role "{options.role}" has no such grant on any member', hint)
+    for name, (before, after) in done.items():
+        now = holdings(sessions[name], options.role)
+        if (before - after) & now if options.revoke else after - now:
+            message = f'another session changed role "{options.role}" on member "{name}" meanwhile'
+            raise CommandError(message, "Repeat the command.")
+    # Ask only now, because a member that joined meanwhile may have copied the previous grants.
+    expected = set().union(*map(expected_members, sessions.values()))
+    missing = sorted(expected - {*sessions, *unreachable})
     verb = "revoked" if options.revoke else "granted"
-    report(options, {verb: done, "unreachable": unreachable}, f"{verb} on {', '.join(done)}")
+    result = {verb: list(done), "unreachable": unreachable, "missing": missing}
+    report(options, result, f"{verb} on {', '.join(done)}")
+    if missing:
+        raise CommandError(
+            f"not {verb} on {', '.join(unreachable + missing)}",
+            f'Run "storectl init" or "storectl member remove" for {", ".join(missing)},'
+            " which the cluster lacked, and repeat the command.",
+            Exit.DEGRADED,
+        )
     if unreachable:
         hint = "Repeat the command when all members are running."
         raise CommandError(f"not {verb} on {', '.join(unreachable)}", hint, Exit.DEGRADED)

@@ -257,9 +257,29 @@ def warn_of_omissions(session: Session, target: Target, origin: str) -> bool:
     return bool(caveats)
 
 
+def check_restored(session: Session, origin: str, states: list[Row]) -> None:
+    session.rows("SELECT store.barrier()")
+    if origin == "sql":
+        query = "SELECT true FROM store.resources WHERE (kind, name) = (%s, %s)"
+        query += " AND namespace IS NOT DISTINCT FROM %s"
+        columns = ["kind", "name", "namespace"]
+    else:
+        query, columns = "SELECT true FROM store.keys WHERE key = %s", ["key"]
+    gone = [s for s in states if not session.value(query, *(s[column] for column in columns))]
+    if gone:
+        raise CommandError(
+            f"these objects were deleted again: {', '.join(map(label, gone))}",
+            'See the cause with "storectl history", and repeat the command.',
+            Exit.DEGRADED,
+        )
+
+
 def run(options: Namespace) -> Exit:
     session = connect(options)
     target = resolve_target(session, options)
+    if not options.dry_run:
+        # A member that lags would find nothing to restore.
+        session.rows("SELECT store.barrier()")
     session.rows("SET jit = off; BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY")
     origin, plan = make_plan(session, target, options)
     is_partial = warn_of_omissions(session, target, origin)
@@ -283,4 +303,5 @@ def run(options: Namespace) -> Exit:
                 done += 1
         finally:
             progress(f"Restored {done} of {amount}.")
+        check_restored(session, origin, states)
     return Exit.OK
