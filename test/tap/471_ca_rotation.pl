@@ -93,7 +93,7 @@ sub under_writes
 
 	unlink "$top/stop";
 	$writer = IPC::Run::start([ 'timeout', 300, 'sh', '-c',
-		"while $round; do test -e $top/stop && exit 0; sleep 0.2; done; exit 1" ], '&>', \$output);
+		"while $round; do test -e $top/stop && exit 0; done; exit 1" ], '&>', \$output);
 	$action->();
 	overwrite("$top/stop", '');
 	ok($writer->finish, "no write through $name failed") or diag($output);
@@ -133,7 +133,8 @@ install('drop', 'finish', 'still trusts the old CA');
 my $OLD_PEERS = q{SELECT count(*) FROM pg_stat_activity JOIN pg_stat_ssl USING (pid)
 	WHERE usename = 'store_peer' AND backend_start < (pg_stat_file('} . "$top/trust/ca.crt"
   . q{')).change};
-my $old_peers = sub { join ' ', map { (capture(psql($_, 'drop'), '-c', $OLD_PEERS))[1] + 0 } @names };
+my $old_peers =
+  sub { join ' ', map { (capture(psql($_, 'drop'), '-c', $OLD_PEERS))[1] + 0 } @names };
 isnt($old_peers->(), '0 0 0', 'peer connections with old certificates outlast the reloads');
 under_writes('b', 'drop', sub { succeeds([ @rotate, 'finish' ], 'finish') });
 is($old_peers->(), '0 0 0', 'finish ends them');
