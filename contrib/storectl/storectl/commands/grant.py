@@ -199,7 +199,8 @@ def run(options: Namespace) -> Exit:
         if not (creates or options.revoke or has_role(session, options.role)):
             hint = "Use --create or --password-stdin."
             raise CommandError(f'role "{options.role}" does not exist on member "{name}"', hint)
-        can_log_in = "SELECT rolcanlogin FROM pg_roles WHERE oid = to_regrole(quote_ident(%s))"
+        # Predefined roles cannot be altered, which the server reports itself.
+        can_log_in = "SELECT rolcanlogin FROM pg_roles WHERE rolname = %s AND rolname !~ '^pg_'"
         if creates and session.value(can_log_in, options.role) is False:
             hint = "Give it LOGIN with ALTER ROLE, or omit --create and --password-stdin."
             raise CommandError(f'role "{options.role}" cannot log in on member "{name}"', hint)
