@@ -7,7 +7,7 @@ TOOLS_BINDIRS ?= $(bindir) $(if $(filter /usr/lib/postgresql/%,$(bindir)),/usr/l
 TOOLS_PROGRAMS = storectl/bin/storectl kubernetes/manifests kubernetes/etcd-copy
 TOOLS_DATA_DIRS = monitoring systemd \
 	storectl/storectl storectl/storectl/commands storectl/storectl/manifest \
-	storectl/storectl/mirror
+	storectl/storectl/mirror storectl/storectl/recovery
 
 # "make install with_tools=no" installs the extension alone.
 ifneq ($(with_tools),no)

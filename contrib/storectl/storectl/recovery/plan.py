@@ -1,0 +1,143 @@
+"""Decides whose data to keep, and refuses where only the operator can decide."""
+
+from dataclasses import dataclass
+
+from storectl.bundle import host_and_port
+from storectl.cluster_id import succeeds
+from storectl.errors import CommandError, Exit
+from storectl.member_list import Address
+from storectl.recovery import writes
+from storectl.recovery.survey import Node, Survey
+
+DETACH = "SELECT store.detach(cluster_id) FROM store.status"
+
+
+@dataclass
+class Plan:
+    source: Node
+    founds: bool
+    rebuilt: list[Node]
+    members: dict[str, Address]
+
+
+def follows(source: Node, node: Node) -> bool:
+    """Tell whether a node is a running member of the source's cluster, which serves."""
+    return source.serves and node.is_active and node.cluster_id == source.cluster_id
+
+
+def loss(source: Node, node: Node) -> writes.Loss:
+    """Return the writes of a node that are lost if the source is chosen."""
+    kept = source.data
+    if node.cluster_id is None or (node is source and source.serves):
+        return writes.Loss([], None)
+    reach = 0
+    if node.cluster_id == source.cluster_id:
+        reach = source.last_index
+    elif succeeds(str(source.cluster_id), node.cluster_id):
+        reach = max((index for index in kept.times if index <= node.last_index), default=0)
+    is_sound = not (source.has_problem("is damaged") or kept.errors)
+    result = writes.compare(kept, node.data, reach, applies_log=is_sound)
+    if follows(source, node):
+        # The cluster goes on writing while its members are read.
+        bound = min(node.status["applied_index"], kept.applied)
+        return writes.Loss([index for index in result.indexes if index <= bound], None)
+    return result
+
+
+def losses(source: Node, survey: Survey) -> dict[Node, writes.Loss]:
+    return {node: lost for node in survey.nodes if (lost := loss(source, node))}
+
+
+def is_accepted(source: Node, node: Node) -> bool:
+    """Tell whether an interrupted run got the confirmation to discard all that a node has."""
+    intent = node.intent or {}
+    return (
+        (intent.get("source"), intent.get("cluster_id")) == (source.name, node.cluster_id)
+        and node.last_index <= intent["last_index"]
+        and source.last_index >= intent["source_index"]
+    )
+
+
+def choose(survey: Survey, candidates: list[Node]) -> Node:
+    """Pick a source only if no judgment is needed."""
+    hint = "Compare the choices above, and name the member to keep with --from."
+    for name in {node.intent["source"] for node in candidates if node.intent}:
+        if name in survey.failures:
+            raise CommandError(
+                f'a recovery from "{name}" was interrupted, and "{name}" is unreachable',
+                "Start it and repeat the command. If it is lost for good, use --from.",
+                Exit.UNAVAILABLE,
+            )
+
+    def rank(node: Node) -> tuple[bool, bool, bool, int]:
+        is_intended = (node.intent or {}).get("source") == node.name
+        return node.serves, is_intended, not node.has_problem("is damaged"), node.last_index
+
+    for source in sorted(candidates, key=rank, reverse=True):
+        if source.has_problem("its state differs") or (
+            not source.serves and any(node.serves for node in candidates)
+        ):
+            continue
+        undecided = [n for n in candidates if not (follows(source, n) or is_accepted(source, n))]
+        cluster_id = str(source.cluster_id)
+        older = [node for node in undecided if succeeds(cluster_id, str(node.cluster_id))]
+        if source.serves and undecided != older:
+            raise CommandError(
+                f'the cluster of "{source.name}" serves clients',
+                f'To keep it and rebuild the other members, use "--from {source.name}".',
+            )
+        if any(node.cluster_id != cluster_id for node in undecided if node not in older):
+            continue
+        if all(is_accepted(source, node) for node in losses(source, survey)):
+            return source
+    if len({node.cluster_id for node in candidates}) > 1:
+        raise CommandError("the members belong to separate clusters", hint)
+    raise CommandError("histories have forked or are incomplete: every choice may lose data", hint)
+
+
+def find(name: str, candidates: list[Node]) -> Node:
+    named = [node for node in candidates if name in (node.name, host_and_port(*node.address))]
+    if not named:
+        hint = f"Choose among {', '.join(node.name for node in candidates)}."
+        raise CommandError(f'"{name}" is not a reachable member with data', hint)
+    if len(named) > 1:
+        raise CommandError(f'several servers are named "{name}"', "Use --from HOST:PORT.")
+    return named[0]
+
+
+def make(survey: Survey, name: str | None) -> Plan:
+    candidates = [node for node in survey.nodes if node.cluster_id]
+    if not candidates:
+        hint = 'Start a member, restore a base backup, or see "storectl snapshot restore".'
+        raise CommandError("no reachable member has data", hint, Exit.UNAVAILABLE)
+    source = find(name, candidates) if name else choose(survey, candidates)
+    lost = losses(source, survey)
+    leaders = [node for node in lost if follows(source, node) and node.status["state"] == "leader"]
+    serving = leaders if source.serves else [node for node in candidates if node.serves]
+    if serving:
+        raise CommandError(
+            f'the cluster of "{serving[0].name}" serves clients, and is not replaced',
+            f'To keep it, use "--from {serving[0].name}".'
+            f' To give it up, first run "{DETACH}" on each of its members.',
+        )
+    members = dict(source.lists)
+    for node in lost:
+        members = node.lists | members
+    if not source.serves:
+        members |= survey.listed
+    for node in survey.nodes:
+        if node.name in members and is_alone(node, survey):
+            members[node.name] = node.address
+    members[source.name] = source.address
+    rebuilt = [
+        node
+        for node in survey.nodes
+        if node is not source
+        and members.get(node.name) == node.address
+        and (node in lost or node.intent or not follows(source, node))
+    ]
+    return Plan(source, not source.serves, rebuilt, members)
+
+
+def is_alone(node: Node, survey: Survey) -> bool:
+    return sum(other.name == node.name for other in survey.nodes) == 1

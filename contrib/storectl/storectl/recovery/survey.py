@@ -1,0 +1,162 @@
+"""Finds the members, whichever cluster they belong to, and reads their state."""
+
+import json
+import time
+from argparse import Namespace
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, field
+
+import psycopg2
+from psycopg2.extensions import parse_dsn
+
+from storectl import member_list
+from storectl.bundle import Bundle
+from storectl.database import ADDRESS_OPTIONS, Row, Session, connect, describe
+from storectl.errors import CommandError, Exit
+from storectl.member_list import Address
+from storectl.output import wait_for
+from storectl.recovery import writes
+
+APPLICATION = "storectl recover"
+ELECTION_SECONDS = 20
+# The statement of a killed run continues on the server, and may yet found a cluster.
+EARLIER_RUN = """
+    SELECT 'process ' || pid || ' of another "storectl recover" is still running'
+    FROM pg_stat_activity JOIN pg_roles AS r ON r.oid = usesysid
+    WHERE rolsuper AND application_name = %s AND state = 'active' AND pid <> pg_backend_pid()
+        AND query ~ '^SELECT store\\.'
+"""
+INTENT = """
+    SELECT substr(entry, 19) FROM pg_db_role_setting, pg_database AS d, unnest(setconfig) AS entry
+    WHERE (setrole, setdatabase, datname) = (0, d.oid, current_database())
+        AND entry ^@ 'storectl.recovery='
+"""
+
+
+@dataclass(eq=False)
+class Node:
+    name: str
+    address: Address
+    session: Session
+    instance: str
+    lists: dict[str, Address]  # its membership and its declared members
+    intent: Row | None  # the unfinished recovery that includes it
+    status: Row = field(default_factory=lambda: {"state": "unjoined", "problem": None})
+    serves: bool = False
+    data: writes.Writes = field(default_factory=writes.Writes)
+
+    @property
+    def cluster_id(self) -> str | None:
+        return None if self.status["state"] == "unjoined" else str(self.status["cluster_id"])
+
+    @property
+    def is_active(self) -> bool:
+        return self.status["state"] not in ("unjoined", "detached")
+
+    @property
+    def last_index(self) -> int:
+        return max(self.status.get("last_index") or 0, self.data.applied)
+
+    def has_problem(self, word: str) -> bool:
+        return word in (self.status["problem"] or "")
+
+    def starting(self) -> str | None:
+        self.status = self.session.status()
+        return f'"{self.name}" is starting' if self.status["state"] == "starting" else None
+
+
+@dataclass
+class Survey:
+    nodes: list[Node]
+    failures: dict[str, str]  # why each of the other members is unreachable
+    listed: dict[str, Address]  # by the certificate directory
+
+
+def login(options: Namespace) -> tuple[dict[str, str], dict[str, Address]]:
+    """Return the connection options for all members, and the members to start with."""
+    if options.certs:
+        bundle = Bundle.load(options.certs)
+        given = {"dbname": bundle.database} | bundle.credentials() | parse_dsn(options.dsn)
+        first = {member.name: (member.host, member.port) for member in bundle.members}
+    else:
+        entry = connect(options)
+        given = entry.parameters | {"dbname": entry.connection.info.dbname}
+        first = {m["name"]: member_list.address_of(m["conninfo"]) for m in entry.members()}
+    shared = {k: v for k, v in given.items() if k == "dbname" or k not in ADDRESS_OPTIONS}
+    return {"connect_timeout": "5"} | shared | {"application_name": APPLICATION}, first
+
+
+def probe(name: str, address: Address, shared: dict[str, str], timeout: float) -> Node | str:
+    try:
+        session = Session(shared | {"host": address[0], "port": str(address[1])}, bare=True)
+    except psycopg2.OperationalError as error:
+        return describe(error)
+    if not session.is_superuser():
+        raise CommandError("recovery requires a superuser", "Use --certs certs/admin.")
+    if (actual := session.value("SELECT current_setting('store.node_name', true)")) != name:
+        return f'that server has store.node_name "{actual}"'
+    if session.value("SELECT pg_is_in_recovery()"):
+        hint = "Wait until it has replayed its WAL and is promoted, or stop it."
+        raise CommandError(f'"{name}" is a standby', hint, Exit.UNAVAILABLE)
+    session.rows("SET store.read_consistency = local")
+    wait_for(lambda: session.value(EARLIER_RUN, APPLICATION), timeout)
+    instance = session.value("SELECT pg_postmaster_start_time()::text")
+    intent = json.loads(session.value(INTENT) or "null")
+    lists = {n: (host, port) for n, (host, port) in (intent["members"] if intent else {}).items()}
+    node = Node(name, address, session, instance, lists, intent)
+    if session.has_extension():
+        wait_for(node.starting, timeout)
+        lists |= {m["name"]: member_list.address_of(m["conninfo"]) for m in session.members()}
+    lists |= member_list.parse(member_list.declared(session))
+    return node
+
+
+def confirm_quorum(node: Node) -> None:
+    if node.is_active and not node.starting() and node.status["leader"]:
+        node.session.rows("SET statement_timeout = '3s'")
+        node.serves = node.session.is_serving()
+        node.session.rows("RESET statement_timeout")
+
+
+def may_elect(node: Node, nodes: list[Node]) -> bool:
+    """Tell whether a cluster that does not serve is likely to in a moment."""
+    peers = [n for n in nodes if n.is_active and n.cluster_id == node.cluster_id]
+    if not node.is_active or any(peer.serves for peer in peers):
+        return False
+    names = {peer.name for peer in peers}
+    voters = [member for member in node.session.members() if member["role"] == "voter"]
+    up = [m for m in voters if m["name"] in names or (m["connected"] and not m["last_error"])]
+    return bool(node.status["leader"]) or 2 * len(up) > len(voters)
+
+
+def read_writes(node: Node) -> None:
+    if node.cluster_id:
+        node.data = writes.read(node.session)
+
+
+def take(options: Namespace) -> Survey:
+    shared, listed = login(options)
+    nodes: dict[tuple[str, str], Node] = {}
+    failures: dict[str, str] = {}
+    pending, tried = list(listed.items()), set()
+    with ThreadPoolExecutor(16) as pool:
+        while pending:
+            tried.update(pending)
+            futures = [pool.submit(probe, *each, shared, options.timeout) for each in pending]
+            for (name, _), future in zip(pending, futures, strict=True):
+                if isinstance(result := future.result(), Node):
+                    nodes.setdefault((name, result.instance), result)
+                else:
+                    failures.setdefault(name, result)
+            pending = sorted({each for n in nodes.values() for each in n.lists.items()} - tried)
+        found = sorted(nodes.values(), key=lambda node: node.name)
+        deadline = time.monotonic() + ELECTION_SECONDS
+        while True:
+            list(pool.map(confirm_quorum, found))
+            if time.monotonic() > deadline or not any(may_elect(node, found) for node in found):
+                break
+            time.sleep(0.2)
+        list(pool.map(read_writes, found))
+    for node in found:
+        failures.pop(node.name, None)
+    return Survey(found, failures, listed if options.certs else {})

@@ -1,0 +1,171 @@
+"""Reads the writes that a node has, and finds those that another node lacks.
+
+A write is identified by its log index and its proposer's time, which the log and the history
+both record.  Index and term would not do: members whose disks were rolled back reuse terms.
+"""
+
+import struct
+from dataclasses import dataclass, field
+
+import psycopg2
+
+from storectl.database import Session, describe, is_unavailable
+
+LOG = " UNION ALL ".join(f"TABLE store.raft_log_{segment}" for segment in range(4))
+POSITION = """
+    SELECT index, floor, chain, (SELECT base_index FROM store.raft_state) AS base
+    FROM (TABLE store.raft_applied_0 UNION ALL TABLE store.raft_applied_1) AS applied
+    ORDER BY index DESC LIMIT 1
+"""
+HEADERS = f"SELECT index, substr(data, 1, 88) AS header FROM ({LOG}) AS log WHERE kind = 1"
+# Rows that changed before the history begins are all that is left of those writes.
+CHANGES = """
+    SELECT index, ((extract(epoch FROM at) - 946684800) * 1000000)::bigint AS time,
+        coalesce(concat_ws('/', namespace, name) || ' (' || kind || ')', encode(key, 'escape'))
+            AS name
+    FROM (SELECT resource_version, at, kind, namespace, name, NULL::bytea FROM store.event_history
+        UNION ALL SELECT revision, at, NULL, NULL, NULL, key FROM store.key_history
+        UNION ALL SELECT resource_version, NULL, kind, namespace, name, NULL FROM store.resources
+        UNION ALL SELECT mod_revision, NULL, NULL, NULL, NULL, key FROM store.keys
+    ) AS change (index, at, kind, namespace, name, key)
+"""
+
+# Operation, time, key lengths and argument of CommandHeader in src/protocol/command.c.
+HEADER = struct.Struct("=xB22xq30x5Hq8x")
+TRANSACTION, COMPACT, KEYS = 6, 7, 9
+# KeyMethod in src/storage/key_request.h.  Compaction, expiry and alarms add no data.
+KEY_WRITES = {1: "etcd put", 2: "etcd delete", 3: "etcd transaction"}
+WITHOUT_HISTORY = {5: "etcd lease", 6: "etcd lease", 10: "etcd user or role"}
+
+
+@dataclass
+class Writes:
+    applied: int = 0
+    floor: int = 0  # the history is complete after this index
+    base: int = 0  # and the log after this one
+    chain: int = 0
+    times: dict[int, int | None] = field(default_factory=dict)  # None if only a row is left
+    entries: dict[int, int] = field(default_factory=dict)  # with commands that changed nothing
+    unapplied: set[int] = field(default_factory=set)
+    logged: dict[int, str] = field(default_factory=dict)  # the writes that only the log shows
+    errors: list[str] = field(default_factory=list)
+
+
+@dataclass
+class Loss:
+    indexes: list[int]
+    doubt: str | None  # why more may be lost
+
+    def __bool__(self) -> bool:
+        return bool(self.indexes or self.doubt)
+
+
+def read_log(session: Session, writes: Writes) -> None:
+    for row in session.rows(HEADERS):
+        index = row["index"]
+        if len(row["header"]) < HEADER.size:
+            writes.errors.append(f"log entry {index} is corrupt")
+            continue
+        operation, time, *_, method = HEADER.unpack(row["header"])
+        writes.entries[index] = time
+        label = None
+        if operation == KEYS:
+            label = WITHOUT_HISTORY.get(method)
+        if index > writes.applied and not label and operation != COMPACT:
+            label = KEY_WRITES.get(method) if operation == KEYS else "SQL write"
+        if label:
+            writes.times[index], writes.logged[index] = time, label
+            if index > writes.applied:
+                writes.unapplied.add(index)
+
+
+def read_history(session: Session, writes: Writes) -> None:
+    for row in session.rows(f"SELECT index, max(time) AS time FROM ({CHANGES}) AS c GROUP BY 1"):
+        writes.times[row["index"]] = row["time"]
+
+
+def read_position(session: Session, writes: Writes) -> None:
+    for row in session.rows(POSITION):
+        writes.applied, writes.floor, writes.base, writes.chain = (v or 0 for v in row.values())
+
+
+def read(session: Session) -> Writes:
+    """Read what can be read; the tables may be corrupt."""
+    writes = Writes()
+    session.rows("BEGIN ISOLATION LEVEL REPEATABLE READ; SAVEPOINT intact")
+    for step in (read_position, read_log, read_history):
+        try:
+            step(session, writes)
+        except psycopg2.Error as error:
+            if session.connection.closed or (is_unavailable(error) and not error.pgcode):
+                raise
+            writes.errors.append(describe(error))
+            session.rows("ROLLBACK TO intact")
+    session.rows("ROLLBACK")
+    return writes
+
+
+def compare(kept: Writes, other: Writes, reach: int, *, applies_log: bool) -> Loss:
+    """Return the other's writes that are lost.  kept descends from its log up to index reach."""
+    lost, unknown, confirmed = [], [], -1
+    if (kept.applied, kept.chain) == (other.applied, other.chain):
+        confirmed = kept.applied
+    for index, time in other.times.items():
+        if index in kept.times:
+            known = kept.times[index]
+            if index in kept.unapplied and not applies_log:
+                lost.append(index)
+            elif time is None or known is None:
+                unknown.append(index)
+            elif time == known:
+                confirmed = max(confirmed, index)
+            else:
+                lost.append(index)
+        elif index <= min(reach, max(kept.floor, kept.base if index in other.logged else 0)):
+            unknown.append(index)
+        elif index not in kept.entries or kept.entries[index] != time:
+            lost.append(index)
+    doubt = None
+    if other.errors:
+        doubt = f"not all of its writes could be read: {other.errors[0]}"
+    elif other.floor > reach:
+        doubt = f"its history was compacted up to index {other.floor}"
+    elif unknown and max(unknown) > confirmed:
+        doubt = f"its writes up to index {max(unknown)} are too old to compare"
+    return Loss(sorted(lost), doubt)
+
+
+def unapplied_name(entry: bytes) -> str | None:
+    """Return the object of a single SQL write, or the key of an etcd put or delete."""
+    operation, _, *lengths, method = HEADER.unpack_from(entry)
+    if operation < TRANSACTION:
+        parts = entry[HEADER.size :].split(b"\0", 5)[2:5]
+        kind, *path = (part.decode(errors="replace") for part in parts or [b""])
+        return f"{'/'.join(filter(None, path))} ({kind})"
+    # Seven empty strings, padding and a length precede the request, which starts with its key.
+    request = entry[HEADER.size + 12 :]
+    if operation != KEYS or method not in (1, 2) or any(lengths) or request[:1] != b"\n":
+        return None
+    length = 0
+    for position, byte in enumerate(request[1:5]):
+        length |= (byte & 0x7F) << 7 * position
+        if byte < 0x80:
+            return request[position + 2 :][:length].decode(errors="backslashreplace")
+    return None
+
+
+def names(session: Session, writes: Writes, indexes: set[int]) -> dict[int, list[str]]:
+    """Return the keys and objects that these writes changed."""
+    result = {index: [writes.logged.get(index, "unreadable")] for index in indexes}
+    if writes.errors or not indexes:
+        return result
+    query = f"""SELECT index, array_agg(DISTINCT name) AS names FROM ({CHANGES}) AS c
+        WHERE index IN (SELECT unnest(%s::bigint[])) GROUP BY 1"""
+    for row in session.rows(query, list(indexes - writes.unapplied)):
+        result[row["index"]] = row["names"]
+    query = f"""SELECT index, substr(data, 1, 8192) AS data FROM ({LOG}) AS log
+        WHERE index = ANY (%s::bigint[])"""
+    for row in session.rows(query, list(indexes & writes.unapplied)):
+        if len(row["data"]) >= HEADER.size and (name := unapplied_name(bytes(row["data"]))):
+            result[row["index"]] = [name]
+    return result
