@@ -139,6 +139,13 @@ class Session:
     def is_superuser(self) -> bool:
         return bool(self.connection.get_parameter_status("is_superuser") == "on")
 
+    def peer_login(self) -> dict[str, str] | None:
+        """A login through the Unix socket is valid on no other member, but the peer role's is."""
+        is_local = self.connection.info.host.startswith(("/", "@"))
+        if is_local and self.is_superuser():
+            return dict(parse_dsn(self.value("SHOW store.peer_options")))
+        return None
+
     def version(self) -> str | None:
         """Return the version of the extension's SQL objects, if they are installed."""
         version: str | None = self.value(

@@ -1,74 +1,89 @@
-"""Show all members, with their lag, version, size, certificate expiry and problems.
+"""Show all members, with their lag, versions, size, certificate expiry and problems.
+
+Checks every member that the certificate directory, a store.initial_cluster or a
+membership declares, and prints the command that repairs each problem.
 
 Exits with 0 if all members are healthy, 4 if the cluster serves clients but has
 problems, and 3 if no member serves.  The role needs store.grant_monitor().
 On a member, the server's owner can run it without options.
 """
 
+import os
 from argparse import ArgumentParser, Namespace
-from concurrent.futures import ThreadPoolExecutor
+from dataclasses import asdict
 
-import psycopg2
 from psycopg2.extensions import parse_dsn
 
 from storectl import arguments
-from storectl.bundle import host_and_port
-from storectl.database import Row, Session, connect, describe
-from storectl.errors import Exit
-from storectl.output import Table, report, warn
+from storectl.database import Row, is_unavailable
+from storectl.diagnosis import Commands, Diagnosis, Finding, Place
+from storectl.errors import CommandError, Exit
+from storectl.output import Table, printable, progress, report
+from storectl.survey import Survey
 
-FIELDS = ("cluster_id", "term", "commit_index", "applied_index", "protocol")
-HEADER = ("NAME", "ADDRESS", "STATE", "HEALTH", "LAG", "VERSION", "SIZE", "CERT EXPIRY", "PROBLEMS")
+FIELDS = (
+    *("cluster_id", "term", "commit_index", "applied_index", "protocol"),
+    *("lag", "version", "size_bytes", "certificate_expiry", "postgresql"),
+)
+HEADER = (
+    *("NAME", "ADDRESS", "STATE", "HEALTH", "LAG", "VERSION", "SIZE", "CERT EXPIRY"),
+    *("POSTGRESQL", "PROBLEMS"),
+)
+DEFAULT_TIMEOUT = 2
+MAX_TIMEOUT = 3600
 
 
 def configure(parser: ArgumentParser) -> None:
+    text = f"how long a member may be silent (default: connect_timeout, or {DEFAULT_TIMEOUT})"
+    parser.add_argument("--timeout", type=float, metavar="SECONDS", help=text)
     arguments.define(parser, run)
 
 
-def inspect(session: Session) -> Row:
-    session.rows("SET statement_timeout = '30s'")
-    status = session.status()
-    (result,) = session.rows(
-        "SELECT extversion AS version, pg_database_size(current_database()) AS size_bytes"
-        " FROM pg_extension WHERE extname = 'store'"
-    )
-    if result["version"] != "0.1":
-        query = "SELECT to_json(min(not_after)) FROM store.certificates"
-        result["certificate_expiry"] = session.value(query)
-    result["state"], result["health"] = status["state"], status["status"]
-    result["problems"] = None if status["status"] == "OK" else status["message"]
-    return result | {field: status[field] for field in FIELDS}
+def choose_timeout(options: Namespace) -> float:
+    if options.timeout is not None:
+        if not 0 < options.timeout <= MAX_TIMEOUT:
+            raise CommandError(f"--timeout must be between 0 and {MAX_TIMEOUT}", code=Exit.USAGE)
+        return float(options.timeout)
+    text = parse_dsn(options.dsn).get("connect_timeout") or os.getenv("PGCONNECT_TIMEOUT", "")
+    return min(int(text) or MAX_TIMEOUT, MAX_TIMEOUT) if text.isdecimal() else DEFAULT_TIMEOUT
 
 
-def collect(session: Session) -> list[Row]:
-    # A login through the Unix socket is valid on no other member, but the peer role's is.
-    is_local = session.connection.info.host.startswith(("/", "@"))
-    as_peer = is_local and session.is_superuser()
-    peer = parse_dsn(session.value("SHOW store.peer_options")) if as_peer else None
+def check_answered(survey: Survey, commands: Commands) -> None:
+    """Fail unless a server has answered: one that the user has named, if any."""
+    probes = survey.entries or list(survey.probes.values())
+    if any(probe.node for probe in probes):
+        return
+    for probe in probes:
+        if probe.error and not is_unavailable(probe.error):
+            raise probe.error
+    message, hint = "; ".join(probe.reason for probe in survey.entries), None
+    if not survey.entries:
+        reasons = (f"\n{name}: {survey.probes[a].reason}" for name, a in survey.listed.items())
+        message = "could not connect to any member:" + "".join(reasons)
+        hint = f"Start the members, on each machine as with: {commands.init('NAME')}"
+    if any(probe.expired for probe in probes):
+        hint = (
+            f"Run {commands.certificates('--renew')}, copy each directory to its member or client,"
+            f" and run {commands.init('NAME')} on each member."
+        )
+    raise CommandError(message, hint, Exit.UNAVAILABLE)
 
-    def describe_member(member: Row) -> Row:
-        address = parse_dsn(member["conninfo"])
-        host = address.get("host") or address.get("hostaddr", "")
-        port = address.get("port", 5432)
-        result: Row = {"name": member["name"], "address": host_and_port(host, port)}
-        result |= dict.fromkeys((*FIELDS, "lag", "version", "size_bytes", "certificate_expiry"))
-        try:
-            return result | inspect(session.to_member(member, peer))
-        except psycopg2.Error as error:
-            state = "unknown" if error.pgcode else "unreachable"
-            return result | {"state": state, "health": "UNKNOWN", "problems": describe(error)}
 
-    members = session.members()
-    if not any(member["is_self"] for member in members):
-        own = {"name": session.status()["name"], "conninfo": session.connection.dsn}
-        members.append(own | {"is_self": True})
-    with ThreadPoolExecutor(len(members)) as pool:
-        rows = list(pool.map(describe_member, members))
-    committed = max(row["commit_index"] or 0 for row in rows)
-    for row in rows:
-        if row["applied_index"] is not None:
-            row["lag"] = max(0, committed - row["applied_index"])
-    return rows
+def describe_place(place: Place, survey: Survey, findings: list[Finding]) -> Row:
+    facts = place.node.facts if place.node else {}
+    row: Row = {"name": place.name, "address": str(place.address)}
+    row |= {field: facts.get(field) for field in FIELDS}
+    own = [finding for finding in findings if finding.member == place.name]
+    if place.probe:
+        state = "unknown" if getattr(place.probe.error, "pgcode", None) else "unreachable"
+        row |= {"state": state, "health": "UNKNOWN", "problems": place.probe.reason}
+    else:
+        problems = [] if facts["status"] == "OK" else [facts["message"]]
+        text = "; ".join(problems or dict.fromkeys(finding.message for finding in own))
+        row |= {"state": facts["state"], "health": facts["status"], "problems": text or None}
+        peers = [n.facts for n in survey.nodes if n.facts["cluster_id"] == facts["cluster_id"]]
+        row["lag"] = max(0, max(peer["commit_index"] for peer in peers) - facts["applied_index"])
+    return row | {"findings": [asdict(finding) for finding in own]}
 
 
 def cells(row: Row) -> list[object]:
@@ -76,18 +91,36 @@ def cells(row: Row) -> list[object]:
         *(row[key] for key in ("name", "address", "state", "health", "lag", "version")),
         row["size_bytes"] and f"{row['size_bytes'] / 2**20:.0f} MB",
         row["certificate_expiry"] and row["certificate_expiry"].partition("T")[0],
+        row["postgresql"],
         row["problems"] and " ".join(row["problems"].split()),
     ]
 
 
+def print_findings(findings: list[Finding]) -> None:
+    """Print each repair once, after the problems that it solves."""
+    repairs: dict[tuple[str | None, str | None, str | None], dict[str, None]] = {}
+    for finding in findings:
+        repair = (finding.command, finding.host, finding.advice)
+        repairs.setdefault(repair, {})[finding.message] = None
+    for (command, host, advice), messages in repairs.items():
+        for message in messages:
+            progress(printable(f"problem: {message}"))
+        if command:
+            progress(printable(f"hint: {f'on {host}, ' if host else ''}run: {command}"))
+        if advice:
+            progress(printable(f"hint: {advice}"))
+
+
 def run(options: Namespace) -> Exit:
-    rows = collect(connect(options))
+    survey = Survey(options, choose_timeout(options))
+    commands = Commands(survey, options.dsn, options.certs)
+    check_answered(survey, commands)
+    diagnosis = Diagnosis(survey, commands)
+    findings = diagnosis.findings()
+    rows = [describe_place(place, survey, findings) for place in diagnosis.places]
     report(options, rows, Table().format([HEADER, *map(cells, rows)]))
+    print_findings(findings)
     health = {row["health"] for row in rows}
-    if health == {"OK"}:
+    if health == {"OK"} and not findings:
         return Exit.OK
-    if health & {"OK", "WARNING"}:
-        return Exit.DEGRADED
-    if 2 * sum(row["state"] == "unreachable" for row in rows) >= len(rows):
-        warn('no quorum is reachable; start the other members, or see "Recover from quorum loss"')
-    return Exit.UNAVAILABLE
+    return Exit.DEGRADED if health & {"OK", "WARNING"} else Exit.UNAVAILABLE

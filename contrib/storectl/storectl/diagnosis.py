@@ -1,0 +1,331 @@
+"""Compares a survey with what should be, and names the command that repairs each difference.
+
+A repair is offered only when it can work and is safe to run.  Nothing is rebuilt while it is
+open which of two histories is to be kept, and membership is not changed without a leader.  No
+command has --yes, and the advice says which data a command discards.
+"""
+
+import re
+import shlex
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+from psycopg2.extensions import make_dsn, parse_dsn
+
+from storectl.bundle import host_and_port
+from storectl.cluster_id import succeeds
+from storectl.database import NoStoreError
+from storectl.survey import SEED, Address, Node, Probe, Survey
+
+COMPARES = "It shows which writes each choice loses, and asks before it changes anything."
+
+
+@dataclass(frozen=True)
+class Finding:
+    member: str
+    kind: str
+    message: str
+    command: str | None = None
+    host: str | None = None  # where to run the command, if not here
+    advice: str | None = None
+
+
+@dataclass(frozen=True)
+class Place:
+    """A server that has answered, or the address of a declared member that has not."""
+
+    name: str
+    address: Address
+    node: Node | None
+    probe: Probe | None = None
+
+
+def quoted(names: list[str]) -> str:
+    return ", ".join(f'"{name}"' for name in sorted(names))
+
+
+class Commands:
+    """Spells commands with the connection options of this run."""
+
+    def __init__(self, survey: Survey, dsn: str, certs: Path | None) -> None:
+        self.bundle = survey.bundle
+        self.certs = certs
+        self.authority = (self.bundle and self.bundle.authority) or Path("certs")
+        given = parse_dsn(dsn)
+        self.given = {key: value for key, value in given.items() if "password" not in key}
+        self.is_direct = certs is None or bool(given.keys() & {"host", "hostaddr"})
+
+    def enter_at(self, address: Address) -> None:
+        """Address commands to another server than the one that the user has named."""
+        self.given.pop("hostaddr", None)
+        self.given |= {"host": address.host, "port": str(address.port)}
+
+    def here(self, *words: str) -> str:
+        certs = ["--certs", str(self.certs)] if self.certs else []
+        dsn = ["--dsn", make_dsn(**self.given)] if self.given else []
+        return shlex.join(["storectl", *words, *certs, *dsn])
+
+    def certificates(self, *words: str) -> str:
+        return shlex.join(["storectl", "certs", "-d", str(self.authority), *words])
+
+    def init(self, name: str) -> str:
+        return shlex.join(["storectl", "init", str(self.authority / name)])
+
+    def entry(self, name: str, address: Address) -> str:
+        """Spell a member for "storectl member", keeping the etcd port that it is listed with."""
+        members = self.bundle.members if self.bundle else []
+        etcd = "".join(f":{member.etcd_port}" for member in members if member.name == name)
+        return f"{name}={host_and_port(*address)}{etcd}"
+
+
+class Diagnosis:
+    def __init__(self, survey: Survey, commands: Commands) -> None:
+        self.survey = survey
+        self.commands = commands
+        self.active = [node for node in survey.nodes if node.is_active]
+        ids = {node.facts["cluster_id"] for node in self.active}
+        # The cluster to keep is known only if all others are its predecessors.
+        self.rivals = sorted(id for id in ids if not any(succeeds(other, id) for other in ids))
+        current = [node for node in self.active if node.facts["cluster_id"] in self.rivals]
+        self.reference = max(current or survey.nodes, key=self.authority_of)
+        self.cluster_id = self.reference.facts["cluster_id"]
+        self.peers = [node for node in current if node.facts["cluster_id"] == self.cluster_id]
+        self.members = self.reference.members
+        self.has_leader = self.reference.is_active and self.reference.facts["state"] == "leader"
+        self.places = self.find_places()
+        entry = next((probe.node for probe in survey.entries if probe.node), None)
+        if commands.is_direct and self.peers and entry not in self.peers:
+            commands.enter_at(survey.address_of(self.reference))
+
+    @staticmethod
+    def authority_of(node: Node) -> tuple[bool, int, int]:
+        """Rank servers by how current their membership is."""
+        facts = node.facts
+        leads = facts["state"] == "leader" and facts["status"] != "CRITICAL"
+        return leads, facts["term"], 2 * facts["last_index"] + (facts["state"] == "leader")
+
+    def find_places(self) -> list[Place]:
+        survey = self.survey
+        places = [Place(node.name, survey.address_of(node), node) for node in survey.nodes]
+        declared = [(name, member["address"]) for name, member in self.members.items()]
+        # A clone can answer under the name of a member that does not.
+        names = {p.name for p in places if p.name not in self.members or p.node in self.peers}
+        names |= {name for name, address in declared if self.answers_as(name, address)}
+        for node in self.peers:
+            declared += node.declared.items()
+        declared += survey.listed.items()
+        for node in self.active:
+            declared += [(name, member["address"]) for name, member in node.members.items()]
+            declared += node.declared.items()
+        for name, address in declared:
+            if name not in names and name != SEED:
+                names.add(name)
+                places.append(Place(name, address, None, survey.probes[address]))
+        return sorted(places, key=lambda place: (place.name, place.address))
+
+    def answers_as(self, name: str, address: Address) -> bool:
+        node = self.survey.node_at(address)
+        return node is not None and node.name == name
+
+    def is_wanted(self, name: str) -> bool:
+        """Tell a missing member from a removed one that a few stale lists still have."""
+        lists = [node.declared for node in self.peers if set(node.declared) - {SEED}]
+        if name in self.members:
+            return True
+        if not lists:
+            return name in self.survey.listed
+        return 2 * sum(name in declared for declared in lists) >= len(lists)
+
+    def findings(self) -> list[Finding]:
+        found = [*self.certificates(), *self.unreachable()]
+        if conflicts := list(self.conflicts()):
+            return found + conflicts
+        if not self.has_leader:
+            return found + list(self.no_leader())
+        return [*found, *self.outsiders(), *self.stale_lists(), *self.directory(), *self.grants()]
+
+    def certificates(self) -> Iterator[Finding]:
+        for place in self.places:
+            facts = place.node.facts if place.node else {}
+            if place.probe and place.probe.expired:
+                message = place.probe.reason
+            elif facts.get("expires_soon"):
+                verb = "has expired" if facts["has_expired"] else "expires within 30 days"
+                message = f'a certificate of "{place.name}" {verb}'
+            else:
+                continue
+            advice = "Then copy each directory to its member or client."
+            renew, init = self.commands.certificates("--renew"), self.commands.init(place.name)
+            yield Finding(place.name, "certificate", message, renew, advice=advice)
+            yield Finding(place.name, "certificate", message, init, place.address.host)
+
+    def unreachable(self) -> Iterator[Finding]:
+        commands = self.commands
+        for place in self.places:
+            name, probe = place.name, place.probe
+            if probe is None or probe.expired or not self.is_wanted(name):
+                continue
+            is_member = name in self.members
+            message = f'"{name}" does not respond at {place.address}'
+            if not is_member:
+                message = f'"{name}" is declared but is not a member, and does not respond'
+            move = commands.here("member", "replace", f"{name}=HOST")
+            drop = commands.here("member", "remove", name)
+            advice = f"If the machine is gone: {move}" if is_member else f"To do without it: {drop}"
+            if not self.has_leader:
+                advice = ""
+            if probe.error is not None and getattr(probe.error, "pgcode", None):
+                advice = "The role needs the monitor grant on every member."
+                yield Finding(name, "access", f'could not query "{name}"', advice=advice)
+            elif isinstance(probe.error, NoStoreError) and self.has_leader:
+                message = f'"{name}" does not have the extension'
+                yield Finding(name, "missing voter", message, self.admission(place))
+            elif name in self.survey.listed:
+                init = commands.init(name)
+                yield Finding(name, "missing voter", message, init, place.address.host, advice)
+            elif self.survey.bundle and not is_member and self.has_leader:
+                yield Finding(name, "missing voter", message, self.admission(place), None, advice)
+            else:
+                advice = f"Start its server. {advice}".strip()
+                yield Finding(name, "missing voter", message, advice=advice)
+
+    def conflicts(self) -> Iterator[Finding]:
+        """Find histories between which only the operator can choose."""
+        recover = self.commands.here("recover")
+        for node in self.survey.nodes:
+            if "forked" in f"{node.problem} {node.facts['message']}":
+                message = "the histories of the members have forked"
+                yield Finding(node.name, "fork", message, recover, advice=COMPARES)
+        if len(self.rivals) > 1:
+            sides = (
+                f"{id} on {quoted([n.name for n in self.active if n.facts['cluster_id'] == id])}"
+                for id in self.rivals
+            )
+            message = f"there are {len(self.rivals)} clusters: {'; '.join(sides)}"
+            for node in self.active:
+                yield Finding(node.name, "second cluster", message, recover, advice=COMPARES)
+            return
+        recorded = self.survey.bundle.cluster_id if self.survey.bundle else None
+        others = {recorded, *(node.facts["cluster_id"] for node in self.survey.nodes)}
+        for other in sorted(filter(None, others)):
+            if self.peers and succeeds(other, self.cluster_id):
+                message = f"cluster {self.cluster_id} still runs, but was recovered as {other}"
+                advice = f"First start the members of the recovered cluster. {COMPARES}"
+                for node in self.peers:
+                    yield Finding(node.name, "second cluster", message, recover, advice=advice)
+
+    def no_leader(self) -> Iterator[Finding]:
+        voters = [name for name, member in self.members.items() if member["role"] == "voter"]
+        present = [node.name for node in self.peers if node.name in voters]
+        recover, advice = self.commands.here("recover"), COMPARES
+        if 2 * len(present) > len(voters):
+            message = "a majority of the voters runs, but has no leader"
+            advice = "If this lasts, check the network between them, and store.members.last_error."
+            yield Finding(self.reference.name, "no leader", message, advice=advice)
+        elif not any(node.facts["cluster_id"] for node in self.survey.nodes):
+            message = "no server that responds has joined a cluster"
+            advice = "A new cluster forms when all its members run."
+            yield Finding(self.reference.name, "no leader", message, advice=advice)
+        else:
+            if any(place.node is None for place in self.places):
+                advice = f"Do this only if the other members cannot be started. {COMPARES}"
+            message = "no quorum is reachable"
+            yield Finding(self.reference.name, "no quorum", message, recover, advice=advice)
+
+    def admission(self, place: Place) -> str:
+        """Return the command that makes a server a member, with the data of the others."""
+        member = self.members.get(place.name)
+        if member and member["address"] == place.address:
+            return self.commands.here("member", "replace", place.name)
+        has_data = place.node and place.node.facts["state"] != "unjoined"
+        verb = "replace" if member or has_data else "add"
+        return self.commands.here("member", verb, self.commands.entry(place.name, place.address))
+
+    def outsiders(self) -> Iterator[Finding]:
+        """Find the servers that respond, but do not vote in the cluster."""
+        for place in self.places:
+            name, node = place.name, place.node
+            if node is None:
+                continue
+            member, other = self.members.get(name), node.facts["cluster_id"]
+            is_foreign = other not in (None, self.cluster_id)
+            is_surplus = not self.is_wanted(name) or any(
+                peer is not node and peer.name == name for peer in self.peers
+            )
+            if node in self.peers and member and member["node_id"] == node.facts["node_id"]:
+                if member["role"] != "voter":
+                    advice = "It becomes a voter when it has caught up; see store.progress_copy."
+                    yield Finding(name, "missing voter", f'"{name}" is a learner', advice=advice)
+            elif is_surplus and is_foreign and node.is_active:
+                message = f'"{name}" at {place.address} runs the former cluster {other}'
+                yield Finding(name, "second cluster", message, advice="Stop its server.")
+            elif is_surplus:
+                continue
+            elif is_foreign:
+                message = f'"{name}" belongs to cluster {other}, not {self.cluster_id}'
+                advice = (
+                    f"This keeps cluster {self.cluster_id}, and discards the writes that only"
+                    f' "{name}" has. To compare the two first: {self.commands.here("recover")}'
+                )
+                yield Finding(name, "second cluster", message, self.admission(place), None, advice)
+            else:
+                advice = "This discards its data." if other else "It may still join by itself."
+                if member is None:
+                    advice += f" To do without it: {self.commands.here('member', 'remove', name)}"
+                message = f'"{name}" is not a voter: it is {node.facts["state"]}'
+                yield Finding(name, "missing voter", message, self.admission(place), None, advice)
+
+    def faults_of(self, declared: dict[str, Address]) -> str:
+        """Say how a member list differs from the cluster."""
+        lacking = [name for name in self.members if name not in declared]
+        surplus = [name for name in declared if name != SEED and not self.is_wanted(name)]
+        # Another spelling of an address is no fault if it leads to the member.
+        moved = [
+            name
+            for name, member in self.members.items()
+            if declared.get(name, member["address"]) != member["address"]
+            and not self.answers_as(name, declared[name])
+        ]
+        faults = {"lacks": lacking, "still has": surplus, "has a wrong address for": moved}
+        return " and ".join(f"{verb} {quoted(names)}" for verb, names in faults.items() if names)
+
+    def synchronization(self) -> str:
+        """Return the command that makes the member lists current."""
+        sound = [n for n in self.peers if n.declared and not self.faults_of(n.declared)]
+        source = self.reference if self.reference in sound or not sound else sound[0]
+        return self.commands.here("member", "sync", "--from", source.name)
+
+    def stale_lists(self) -> Iterator[Finding]:
+        if not any(node.declared for node in self.peers):
+            return
+        for node in self.peers:
+            faults = self.faults_of(node.declared)
+            if not faults and set(node.declared.items()) != set(self.reference.declared.items()):
+                is_sound = not self.faults_of(self.reference.declared)
+                faults = "differs from the leader's" if is_sound else ""
+            if faults:
+                message = f'store.initial_cluster on "{node.name}" {faults}'
+                yield Finding(node.name, "member list", message, self.synchronization())
+
+    def directory(self) -> Iterator[Finding]:
+        bundle, name = self.survey.bundle, self.reference.name
+        if bundle is None:
+            return
+        recorded, command = bundle.cluster_id, self.synchronization()
+        if not bundle.accepts(self.cluster_id):
+            command = self.commands.here("member", "sync", "--from", name, "--new-cluster")
+            message = f"{bundle.directory} is for cluster {recorded}, not {self.cluster_id}"
+            advice = f"Do this only if cluster {recorded} is gone; otherwise start its members."
+            yield Finding(name, "second cluster", message, command, advice=advice)
+        elif faults := self.faults_of(self.survey.listed):
+            yield Finding(name, "member list", f"{bundle.directory} {faults}", command)
+
+    def grants(self) -> Iterator[Finding]:
+        for node in self.peers:
+            match = re.search(r'unlike on member "(.*?)"', node.facts["message"])
+            if match and match[1] in self.members:
+                command = self.commands.here("member", "sync", "--from", match[1])
+                advice = f'This copies the roles and grants of "{match[1]}", and revokes others.'
+                yield Finding(node.name, "grants", "roles or grants differ", command, None, advice)
+                return
