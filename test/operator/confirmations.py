@@ -6,10 +6,11 @@ from dataclasses import dataclass
 
 from checks import Ack
 
-SOURCE = re.compile(r'(?:[Rr]ecover\w*|cluster|[Cc]ontinu\w+)[^."\n]* (?:from|on|with) "(\w+)"')
-LOSS = re.compile(r"\b(lost|loses?|losing)\b")
-NO_LOSS = re.compile(r"\b[Nn]o acknowledged writes?\b|\bloses (nothing|no)\b")
-UNREACHABLE = re.compile(r"unreachable|not (respond|answer|reachable|be reached)")
+SOURCE = re.compile(r'The writes that "--from (\w+)" loses are discarded')
+CHOICE = re.compile(r"^--from (\w+) (loses .*(?:\n .*)*)", re.MULTILINE)
+INCOMPLETE = re.compile(r"and \d+ more|may have more")
+UNSEEN = re.compile(r"Writes known only to .* are lost")
+LOSS = re.compile(r"\b(lost|loses)\b")
 
 
 @dataclass(frozen=True)
@@ -24,19 +25,20 @@ Excuse = Callable[[Ack], bool]
 
 
 def of_recovery(text: str, holders: Mapping[str, Holder], old: Collection[str | None]) -> Excuse:
-    """The source's writes always stay.  The others of old clusters may go if the text says so."""
-    sources = SOURCE.findall(text)
-    if not sources or sources[-1] not in holders:
+    """A write that a reachable member has must be listed, unless the list says it is partial."""
+    source = SOURCE.search(text)
+    if source is None or source[1] not in holders:
         return lambda _: False
-    kept = holders[sources[-1]].writes
-    admits_loss = bool(LOSS.search(text)) and not NO_LOSS.search(text)
-    admits_unseen = bool(UNREACHABLE.search(text))
+    kept = holders[source[1]].writes
+    listed = dict(CHOICE.findall(text)).get(source[1], "")
 
     def covers(ack: Ack) -> bool:
         if ack.name in kept or ack.cluster not in old:
             return False
+        if ack.name in listed or INCOMPLETE.search(listed):
+            return True
         is_seen = any(ack.name in holder.writes for holder in holders.values())
-        return admits_loss or (admits_unseen and not is_seen)
+        return not is_seen and UNSEEN.search(text) is not None
 
     return covers
 

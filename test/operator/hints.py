@@ -8,6 +8,8 @@ from dataclasses import dataclass
 COMMAND_LINE = re.compile(r"^hint: (?:on (\S+), )?run: storectl (.*)", re.MULTILINE)
 ADVICE = re.compile(r"^(?:storectl: hint|warning): .*", re.MULTILINE)
 QUOTED = re.compile(r'"(?:sudo )?storectl ([^"]*)"')
+SUGGESTED = re.compile(r'"--from (\w+)"')
+CHOICE = re.compile(r"^--from (\w+) loses", re.MULTILINE)
 
 
 @dataclass(frozen=True)
@@ -21,3 +23,11 @@ def find(output: str) -> list[Hint]:
     for advice in ADVICE.findall(output):
         found += [Hint(tuple(shlex.split(command))) for command in QUOTED.findall(advice)]
     return found
+
+
+def sources(output: str) -> list[str]:
+    """Return the members that a refusal of "storectl recover" offers for --from."""
+    advice = "\n".join(ADVICE.findall(output))
+    if "--from" not in advice:
+        return []
+    return SUGGESTED.findall(advice) or sorted(set(CHOICE.findall(output)))

@@ -58,7 +58,7 @@ def run_seed(seed: int, options: Namespace, programs: Installation) -> None:
             sequence.run(seed, names, directory, programs)
         except Violation as violation:
             failure = f"VIOLATION {violation}"
-        except Exception:
+        except (Exception, SystemExit):  # the transcript of an interrupted run is useful too
             failure = traceback.format_exc()
         print(failure or "passed")
     usages = map(resource.getrusage, (resource.RUSAGE_SELF, resource.RUSAGE_CHILDREN))

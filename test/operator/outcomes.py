@@ -14,6 +14,7 @@ from network import ETCD_PORT, WORKSTATION
 from premises import Premises
 from waiting import holds_within
 
+DEGRADED = 4
 PENDING = '"storectl init"'  # in the output of a command that leaves a step to the operator
 
 
@@ -36,13 +37,17 @@ class Outcome:
         self.owed = site.ledger.owed()
         self.serial_numbers = serial_numbers(site.certs) if words[0] == "certs" else {}
 
+    def is_claimed(self, code: int) -> bool:
+        """A recovery that leaves absent members to the operator exits with 4."""
+        return code == 0 or (code == DEGRADED and self.words[0] == "recover")
+
     def defects(self, output: str) -> set[str]:
         match self.words:
             case ["certs", *options]:
                 return self.renewal() if "--renew" in options else set()
             case ["snapshot", "save", path, *_]:
                 return self.snapshot(Path(path))
-            case ["init", bundle, *_] if f"waits for {PENDING}" in output:
+            case ["init", *_] if f"waits for {PENDING}" in output:
                 assert self.machine is not None
                 return set() if self.site.scene([self.machine]) else {"the server does not run"}
             case ["init", bundle, *_]:

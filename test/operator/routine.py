@@ -160,12 +160,13 @@ def move(runbook: Runbook, choices: Random) -> None:
     name = shuffled(site, choices)[0]
     old, new = site.members[name], choices.choice(site.spares())
     node_id = site.scene([old])[old.host].node_id
+    runbook.complete("member", "move", new.address(name))
     site.crash(old)
     new.install(old.snapshot_disk(site.new_path("image")))
     site.wipe(old)
     site.members[name] = new
-    runbook.complete("certs", new.address(name))
     runbook.init(name)
+    runbook.complete("member", "move", new.address(name))
     runbook.repair()
     if site.scene([new])[new.host].node_id != node_id:
         raise Violation("lost member", f"moving {name} has rebuilt it")

@@ -80,30 +80,33 @@ class Runbook:
         return result
 
     def check_claim(self, outcome: Outcome, result: Result) -> None:
-        if result.code == 0 and (defects := outcome.defects(result.output)):
+        if outcome.is_claimed(result.code) and (defects := outcome.defects(result.output)):
             command, reasons = " ".join(outcome.words), ", ".join(sorted(defects)[:5])
-            raise Violation("false success", f"{command} exits with 0, but {reasons}")
+            raise Violation("false success", f"{command} exits with {result.code}, but {reasons}")
 
     def complete(self, *words: str, on: Machine | None = None, depth: int = 0) -> Result:
         """Repeat a command, or follow its hint, until it has done its job."""
         self.commands += 1
-        kills = random.Random(f"{self.seed} kills {self.commands}")
+        choices = random.Random(f"{self.seed} kills {self.commands}")
         outcome = Outcome(self.site, words, on)
         is_resumed = False
-        while kills.random() < KILL_PROBABILITY and words[0] in STEPS:
-            result = self.run(*words, on=on, kill_at=kills.randint(1, STEPS[words[0]]))
+        while choices.random() < KILL_PROBABILITY and words[0] in STEPS:
+            result = self.run(*words, on=on, kill_at=choices.randint(1, STEPS[words[0]]))
             self.check_claim(outcome, result)
-            if result.code == 0:
+            if outcome.is_claimed(result.code):
                 return result
-            is_resumed = True
-            if kills.random() < 0.3 and (self.site.certs / "admin" / "cluster.json").exists():
+            is_resumed |= result.was_killed
+            if choices.random() < 0.3 and (self.site.certs / "admin" / "cluster.json").exists():
                 self.status()
         for _ in range(ATTEMPTS):
             result = self.run(*words, on=on)
             self.check_claim(outcome, result)
             # A command may refuse to do again what an earlier attempt has finished.
-            if result.code == 0 or (is_resumed and not outcome.defects("")):
+            if outcome.is_claimed(result.code) or (is_resumed and not outcome.defects("")):
                 return result
+            if words[0] == "recover" and depth < HINT_DEPTH and hints.sources(result.output):
+                source = choices.choice(hints.sources(result.output))
+                return self.complete("recover", "--from", source, depth=depth + 1)
             advice = [hint for hint in hints.find(result.output) if hint.words != words]
             if advice and depth < HINT_DEPTH:
                 self.follow(advice[0], on, depth + 1)

@@ -129,7 +129,14 @@ class Confirmations(unittest.TestCase):
         return [write.name for write in self.WRITES if covers(write)]
 
     def test_recovery(self) -> None:
-        self.assertEqual(self.recovery('Recovering from "a".'), [])
+        prompt = 'The writes that "--from a" loses are discarded.'
+        nothing = "--from a loses nothing\n--from b loses 1\n    on b\n"
+        unseen = "Writes known only to c are lost.\n"
+        listed = "--from a loses 1\n    on b\n    both\n    later\n"
+        self.assertEqual(self.recovery(nothing + prompt), [])
+        self.assertEqual(self.recovery(nothing + unseen + prompt), ["unseen"])
+        self.assertEqual(self.recovery(listed + prompt), ["on b"])
+        self.assertEqual(self.recovery(listed + unseen), [])
 
     def test_a_rebuild_takes_no_side_in_a_fork(self) -> None:
         discards = "Its data will be discarded."
@@ -151,6 +158,12 @@ class Hints(unittest.TestCase):
         )
         expected = [Hint(("init", "my certs/b"), "host-b"), Hint(("member", "replace", "c"))]
         self.assertEqual(hints.find(output), expected)
+
+    def test_sources(self) -> None:
+        choices = "--from a loses 1\n--from b loses 2\nstorectl: hint: "
+        self.assertEqual(hints.sources(choices + "Name one with --from."), ["a", "b"])
+        self.assertEqual(hints.sources(choices + 'To keep it, use "--from b".'), ["b"])
+        self.assertEqual(hints.sources(choices + "Start a member."), [])
 
 
 if __name__ == "__main__":
