@@ -26,6 +26,30 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: members of the store have come to different states"
           description: "store.status.problem names them; doc/disaster-recovery.md says what to do."
+      - alert: StoreVoterMissing
+        expr: store_members_missing == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }}: a declared member does not vote"
+          description: "storectl status prints the command that repairs it."
+      - alert: StoreSecondCluster
+        expr: store_members_second_cluster == 1
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }}: a declared member belongs to another cluster"
+          description: "storectl status prints the command that repairs it."
+      - alert: StoreMemberListStale
+        expr: store_members_stale_list == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }}: store.initial_cluster is out of date"
+          description: "storectl status prints the command that repairs it."
       - alert: StoreNoLeader
         expr: sum(store_raft_is_leader) == 0
         for: 30s

@@ -13,6 +13,24 @@ store_health:
         usage: "GAUGE"
         description: "1: members were found that have come to different states"
 
+# The last member check, as store.health() reports it; a scrape must not wait for other members.
+store_members:
+  query: >-
+    SELECT (message ~ 'but is not a member|has not joined the cluster|new connection to member')::int
+    AS missing, (message ~ 'belongs to another cluster')::int AS second_cluster,
+    (message ~ 'store.initial_cluster (lacks|differs between)')::int AS stale_list
+    FROM store.health()
+  metrics:
+    - missing:
+        usage: "GAUGE"
+        description: "1: a declared member is unreachable, or is not a member"
+    - second_cluster:
+        usage: "GAUGE"
+        description: "1: the server of a declared member belongs to another cluster"
+    - stale_list:
+        usage: "GAUGE"
+        description: "1: store.initial_cluster lacks a member, or differs between members"
+
 store_raft:
   query: >-
     SELECT is_leader::int AS is_leader, term, first_index, last_index, commit_index,

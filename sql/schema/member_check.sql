@@ -87,7 +87,7 @@ SET jit = off
 BEGIN ATOMIC
 	WITH node AS (
 		SELECT * FROM jsonb_to_recordset(members) AS (id bigint, member text, self boolean,
-			new boolean, ready boolean, config jsonb, error text)
+			new boolean, ready boolean, config jsonb, error text, findings jsonb)
 	), item AS (
 		SELECT id, member, c.* FROM node, store.member_config AS c WHERE self
 		UNION ALL
@@ -119,6 +119,9 @@ BEGIN ATOMIC
 	SELECT 'WARNING', member, 'connection',
 		format('a new connection to member "%s" failed: %s', member, error)
 	FROM node WHERE error IS NOT NULL
+	UNION ALL
+	SELECT 'WARNING', f.member, f.kind, f.message
+	FROM node, jsonb_to_recordset(findings) AS f (member text, kind text, message text)
 	UNION ALL
 	-- While a CA is being renewed, a file can have an old and a new certificate for it.
 	SELECT 'WARNING', member, 'certificate',

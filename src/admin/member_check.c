@@ -6,7 +6,8 @@
  * Roles, grants, settings and certificates belong to each server, and a fault in
  * them shows only at the next failover or reconnect.  The check opens a new
  * connection to every member, which tests the peer credentials, and fetches its
- * store.member_config.  store_internal.compare_members() has the rules.
+ * store.member_config.  store_internal.compare_members() has the rules.  The check also
+ * compares the membership with store.initial_cluster, and the cluster IDs of both lists.
  *
  * store.health() must not wait for the network, so it reports the findings of the
  * last run, which the cluster worker keeps in shared memory.
@@ -18,6 +19,7 @@
 #include "admin/member_check.h"
 
 #include "admin/bootstrap.h"
+#include "admin/join.h"
 #include "api/api.h"
 #include "catalog/pg_extension.h"
 #include "catalog/pg_type.h"
@@ -25,6 +27,7 @@
 #include "commands/extension.h"
 #include "common/clock.h"
 #include "common/compat.h"
+#include "common/initial_cluster.h"
 #include "common/release.h"
 #include "executor/spi.h"
 #include "storage/lmgr.h"
@@ -42,9 +45,15 @@ STORE_FUNCTION(store_ask_members);
 /* Grants change on one member after the other, so an established member may lag this long. */
 #define GRACE_MS			10000
 
+/* Servers are asked in turn, so one that is probably absent must not delay the others for long. */
+#define ABSENT_TIMEOUT_MS	1000
+
+/* While "storectl member" admits a node, its list has only this entry, which names no member. */
+#define SEED_NAME			"_seed"
+
 #define PEER_QUERY \
-	"SELECT (SELECT ready FROM store_internal.raft_probe()), jsonb_agg(c)" \
-	" FROM store.member_config AS c"
+	"SELECT ready, (SELECT jsonb_agg(c) FROM store.member_config AS c), cluster_id, unjoined" \
+	" FROM store_internal.raft_probe()"
 
 /* The messages for each problem slot, and whether all members were compared. */
 #define FINDINGS_QUERY \
@@ -53,12 +62,103 @@ STORE_FUNCTION(store_ask_members);
 	" string_agg(message, '; '), min(member) FILTER (WHERE kind = 'connection')" \
 	" FROM store_internal.compare_members($1)"
 
-static void
-append_peer(StringInfo json, const Member *member)
+/* Run PEER_QUERY.  On any failure, return NULL and set *error. */
+static PeerRows *
+ask(const char *conninfo, bool is_expected, ErrorData **error)
 {
-	ErrorData  *error = NULL;
-	PeerRows   *rows = bootstrap_ask(member->conninfo, PEER_QUERY, &error);
+	MemoryContext caller = CurrentMemoryContext;
+	PeerRows   *volatile rows = NULL;
 
+	if (is_expected)
+		return bootstrap_ask(conninfo, PEER_QUERY, error);
+	PG_TRY();
+	{
+		rows = peer_call(conninfo, ABSENT_TIMEOUT_MS, PEER_QUERY, 0, NULL);
+	}
+	PG_CATCH();
+	{
+		*error = take_error(caller);
+		if ((*error)->sqlerrcode == ERRCODE_QUERY_CANCELED)
+			ReThrowError(*error);
+	}
+	PG_END_TRY();
+	return rows;
+}
+
+static void
+add_finding(StringInfo findings, const char *member, const char *kind, const char *message)
+{
+	appendStringInfo(findings, "%s{\"kind\": \"%s\", \"member\": ",
+					 findings->len > 0 ? ", " : "", kind);
+	escape_json(findings, member);
+	appendStringInfoString(findings, ", \"message\": ");
+	escape_json(findings, message);
+	appendStringInfoChar(findings, '}');
+}
+
+/* Given a result of PEER_QUERY, tell whether the server is outside this node's cluster. */
+static bool
+check_cluster(StringInfo findings, const NodeStatus *node, const char *name, const PeerRows *rows)
+{
+	if (peer_text(rows, 3)[0] == 't')
+		add_finding(findings, name, "missing voter",
+					psprintf("the server of \"%s\" has not joined the cluster", name));
+	else if (strcmp(peer_text(rows, 2), cluster_id_text(&node->cluster_id)) != 0)
+		add_finding(findings, name, "second cluster",
+					psprintf("the server of \"%s\" belongs to another cluster, %s",
+							 name, peer_text(rows, 2)));
+	else
+		return false;
+	return true;
+}
+
+/* Compare store.initial_cluster, if it is set, with the membership. */
+static void
+check_declared(StringInfo findings, NodeStatus *node)
+{
+	InitialCluster declared;
+
+	(void) initial_cluster_parse(store_initial_cluster, &declared);
+	if (declared.n_members == 0 || strcmp(declared.members[0].name, SEED_NAME) == 0)
+		return;
+	for (uint32 i = 0; i < node->n_members; i++)
+	{
+		const char *name = node->members[i].member.name;
+		bool		is_listed = false;
+
+		for (int j = 0; j < declared.n_members; j++)
+			is_listed |= strcmp(declared.members[j].name, name) == 0;
+		if (!is_listed)
+			add_finding(findings, name, "member list",
+						psprintf("store.initial_cluster lacks member \"%s\"", name));
+	}
+	for (int i = 0; i < declared.n_members; i++)
+	{
+		const char *name = declared.members[i].name;
+		ErrorData  *error = NULL;
+		PeerRows   *rows;
+
+		if (cluster_find(node, 0, name) != NULL)
+			continue;
+		add_finding(findings, name, "missing voter",
+					psprintf("\"%s\" is in store.initial_cluster, but is not a member", name));
+		rows = ask(initial_cluster_conninfo(&declared.members[i]), false, &error);
+		if (error == NULL && peer_text(rows, 3)[0] != 't')
+			(void) check_cluster(findings, node, name, rows);
+	}
+}
+
+static void
+append_peer(StringInfo json, StringInfo findings, const NodeStatus *node, const MemberStatus *peer)
+{
+	const Member *member = &peer->member;
+	bool		is_expected = peer->connection.connected || peer->connection.last_error[0] == '\0';
+	ErrorData  *error = NULL;
+	PeerRows   *rows = ask(member->conninfo, is_expected, &error);
+
+	/* The grants of another cluster must not make this member unready. */
+	if (error == NULL && check_cluster(findings, node, member->name, rows))
+		return;
 	if (error == NULL)
 		appendStringInfo(json, ", \"ready\": \"%c\", \"config\": %s",
 						 peer_text(rows, 0)[0], peer_text(rows, 1));
@@ -75,8 +175,10 @@ ask_members(void)
 {
 	NodeStatus *node = status_copy();
 	StringInfoData json;
+	StringInfoData findings;
 
 	initStringInfo(&json);
+	initStringInfo(&findings);
 	appendStringInfo(&json, "[{\"id\": " UINT64_FORMAT ", \"self\": true, \"new\": %s, \"member\": ",
 					 node->node_id, marker_is_set(MARKER_NEW_MEMBER) ? "true" : "false");
 	escape_json(&json, node->name);
@@ -89,9 +191,11 @@ ask_members(void)
 		appendStringInfo(&json, "}, {\"id\": " UINT64_FORMAT ", \"self\": false, \"member\": ",
 						 member->id);
 		escape_json(&json, member->name);
-		append_peer(&json, member);
+		append_peer(&json, &findings, node, &node->members[i]);
 	}
-	appendStringInfoString(&json, "}]");
+	if (node->running && !node->detached && !node->removed)
+		check_declared(&findings, node);
+	appendStringInfo(&json, ", \"findings\": [%s]}]", findings.data);
 	return DirectFunctionCall1(jsonb_in, CStringGetDatum(json.data));
 }
 

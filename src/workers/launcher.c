@@ -128,18 +128,37 @@ start_worker(WorkerEntry *entry)
 	return RegisterDynamicBackgroundWorker(&worker, &entry->handle);
 }
 
-/* Tell whether to run the member check.  A single node without TLS has nothing to check. */
+/* Summarize who the members are and which of them are connected. */
+static uint64
+members_digest(const NodeStatus *node)
+{
+	uint64		digest = 0;
+
+	for (uint32 i = 0; i < node->n_members; i++)
+		digest = digest * 1000003 + 2 * node->members[i].member.id +
+			node->members[i].connection.connected;
+	return digest;
+}
+
+/*
+ * Tell whether to run the member check: on schedule, and when a member comes or goes.  A single
+ * node without TLS or a member list has nothing to check.
+ */
 static bool
 is_check_due(uint64 now)
 {
 	static NodeStatus node;
+	static uint64 last_digest;
 
-	if (now < pg_atomic_read_u64(&progress->check_due_ms) ||
-		standing_published() != STANDING_JOINED)
+	if (standing_published() != STANDING_JOINED)
 		return false;
 	status_read(&node);
-	return node.running &&
-		(node.n_members > 1 || EnableSSL || node.problems[PROBLEM_MEMBER_CHECK][0] != '\0');
+	if (members_digest(&node) != last_digest)
+		pg_atomic_write_u64(&progress->check_due_ms, 0);
+	last_digest = members_digest(&node);
+	return node.running && now >= pg_atomic_read_u64(&progress->check_due_ms) &&
+		(node.n_members > 1 || EnableSSL || store_initial_cluster[0] != '\0' ||
+		 node.problems[PROBLEM_MEMBER_CHECK][0] != '\0');
 }
 
 /* Tell whether there is something to do for this worker, not before *start_at. */

@@ -129,6 +129,20 @@ is_deeply([ grep { !ask('query', query => $_) } @watched ], [], 'each rule can b
 
 StoreCluster::stop_writer($writer);
 
+# A member list that lacks the members and names another.
+$leader->append_conf('postgresql.conf',
+	"store.initial_cluster = 'absent=127.0.0.1:" . PostgreSQL::Test::Cluster::get_free_port() . "'");
+$leader->reload;
+for my $name (qw(StoreVoterMissing StoreMemberListStale))
+{
+	my $is_pending = sub {
+		my $data = ask('alerts') or return 0;
+		return grep { $_->{labels}{alertname} eq $name } @{ $data->{alerts} };
+	};
+
+	ok(StoreCluster::poll($name, $is_pending), "the alert $name");
+}
+
 # A leader without a majority: the rule that says so is about to fire.
 $cluster->kill9($cluster->others($leader));
 ok( StoreCluster::poll(
