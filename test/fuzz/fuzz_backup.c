@@ -108,6 +108,12 @@ text_to_cstring(const text *value)
 }
 
 struct varlena *
+pg_detoast_datum_packed(struct varlena *value)
+{
+	return value;
+}
+
+struct varlena *
 pg_detoast_datum_copy(struct varlena *value)
 {
 	return memcpy(palloc(VARSIZE(value)), value, VARSIZE(value));
