@@ -432,6 +432,18 @@ enter(const Admission *admission, const pg_uuid_t *token)
 	PG_END_TRY();
 }
 
+/* Within one cluster, tell this node from a former member, which has another member ID. */
+static bool
+is_own_address(const char *conninfo, const NodeStatus *node)
+{
+	char	   *problem;
+	PeerRows   *rows = peer_try(conninfo, store_request_timeout,
+								"SELECT split_part(instance, '/', 2) FROM store_internal.raft_probe()",
+								0, NULL, &problem);
+
+	return rows == NULL || strtou64(peer_text(rows, 0), NULL, 10) == node->node_id;
+}
+
 /*
  * Check that this is a cluster of its own with nothing in it, before another
  * admits it.  The raft worker looks again, when nothing can come in between.
@@ -439,6 +451,12 @@ enter(const Admission *admission, const pg_uuid_t *token)
 static void
 check_may_join(const char *conninfo, const NodeStatus *node, bool same_cluster)
 {
+	if (same_cluster && !node->unjoined && node->n_members == 1 &&
+		!is_own_address(conninfo, node))
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("cannot join: \"%s\" is a former member of this node's cluster", conninfo),
+				 errhint("To add it again, call store.rejoin() there with the address of this node.")));
 	if (same_cluster)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),

@@ -571,7 +571,7 @@ store_leave(PG_FUNCTION_ARGS)
 		PG_RETURN_VOID();
 	}
 	api_check_write("store.leave()");
-	node = cluster_status();
+	node = cluster_await_running();
 	if (node->n_members == 1)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),

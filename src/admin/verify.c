@@ -596,7 +596,7 @@ store_verify(PG_FUNCTION_ARGS)
 	policy_check_admin("store.verify()");
 	api_check_member("store.verify()");
 	InitMaterializedSRF(fcinfo, 0);
-	verification->node = cluster_status();
+	verification->node = cluster_await_running();
 	if (!verification->node->detached)
 		(void) api_barrier();
 	verification->index = pg_atomic_read_u64(&progress->applied_index);

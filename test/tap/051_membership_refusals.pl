@@ -40,9 +40,6 @@ sub put
 my $cluster = StoreCluster->new(nodes => 1);
 my ($one) = $cluster->nodes;
 
-# Membership functions do not wait for the workers to start.
-$one->safe_psql('postgres', 'SELECT store.barrier()');
-
 #
 # A node on its own.
 #

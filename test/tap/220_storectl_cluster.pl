@@ -206,6 +206,26 @@ fails([ @admin, qw(member remove e --yes) ], 1, qr/not a member/, 'removing a st
 fails([ @admin, qw(member remove d) ], 5, qr/will leave/, 'remove needs confirmation');
 succeeds([ @admin, qw(member remove d --yes) ], 'remove');
 
+# A mistyped address costs no member.
+fails([ @admin, qw(member replace --yes), "c=$address{d}" =~ s/127.0.0.1/127.0.0.2/r ],
+	1, qr/is healthy/, 'a healthy member is not replaced by an absent server');
+
+# Member b moves to other ports, and keeps its data.
+system_or_bail('cp', '-R', "$certs/b", "$top/former b");
+$node_id = sql('b', 'SELECT node_id FROM store.status');
+($port{b}, $etcd_port{b}) = map { PostgreSQL::Test::Cluster::get_free_port() } 1 .. 2;
+my @move = (@admin, qw(member move), "b=127.0.0.1:$port{b}:$etcd_port{b}");
+like(succeeds([@move], 'move'), qr/To finish/, 'move names the next step');
+succeeds(init('b', '--yes'), 'init at the new address');
+like(succeeds([@move], 'move again'), qr/is ready/, 'the move is verified');
+is(sql('b', 'SELECT node_id FROM store.status'), $node_id, 'the member was not rebuilt');
+like(sql('a', 'SHOW store.initial_cluster'), qr/b=127.0.0.1:$port{b}\b/, 'the lists follow');
+serves_clients('b', 'after a change of ports');
+fails([ 'init', "$top/former b", '-D', $data{b}, '--yes' ], 1, qr/former address/,
+	'an outdated directory does not move it back');
+is(decode_json(slurp_file("$certs/kube/cluster.json"))->{cluster_id},
+	$status->[0]{cluster_id}, 'the directories record the cluster');
+
 # Member c moves to the address that d had.
 crash('c');
 rmtree($data{c});

@@ -53,7 +53,7 @@ my $address = '127.0.0.1:' . $spare->port;
 my $add = member($leader, qw(add --timeout), $PostgreSQL::Test::Utils::timeout_default,
 	"spare=$address");
 sql($spare, 'CREATE EXTENSION store; CREATE ROLE oncall');
-sql($spare, 'SELECT store.put(' . StoreCluster::configmap('mine', 1) . ')');
+sql($spare, 'SELECT store.barrier()');
 my $both = sub { members() . sql($spare, 'SELECT object FROM store.resources') };
 
 refuses($both, member($leader, qw(replace -y), "node2=$address"),
@@ -65,6 +65,7 @@ sql($spare, 'ALTER ROLE oncall SUPERUSER');
 refuses(sub { sql($spare, q{SELECT r FROM pg_authid r WHERE rolname = 'oncall'}) },
 	[ @$add, '-y' ], 1, qr/superusers only on the target: oncall/, 'a superuser of the same name');
 sql($spare, 'ALTER ROLE oncall NOSUPERUSER');
+sql($spare, 'SELECT store.put(' . StoreCluster::configmap('mine', 1) . ')');
 refuses($both, [ @$add, '-y' ], 1, qr/cannot join/, 'a server with data');
 
 sql($spare, 'DROP EXTENSION store');

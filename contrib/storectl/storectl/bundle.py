@@ -116,10 +116,13 @@ class Bundle:
         except (ValueError, KeyError, TypeError) as error:
             raise CommandError(f"{path} is malformed: {error}") from None
 
-    def save(self) -> None:
+    def encode(self) -> bytes:
         data = asdict(self)
         del data["directory"]
-        write_file(self.directory / DESCRIPTION, f"{json.dumps(data, indent=4)}\n".encode(), 0o644)
+        return f"{json.dumps(data, indent=4)}\n".encode()
+
+    def save(self) -> None:
+        write_file(self.directory / DESCRIPTION, self.encode(), 0o644)
 
     @property
     def member(self) -> Member:

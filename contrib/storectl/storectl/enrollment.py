@@ -12,8 +12,9 @@ from contextlib import closing
 import psycopg2
 from psycopg2.sql import SQL, Identifier
 
-from storectl import access
+from storectl import access, member_list
 from storectl.bundle import ADMIN_ROLE, CERTIFICATE_GROUP, PASSWORD_GROUP, PEER_ROLE, Bundle
+from storectl.cluster_id import succeeds
 from storectl.database import Row, Session, describe
 from storectl.errors import CommandError
 from storectl.output import progress, wait_for
@@ -44,6 +45,9 @@ def not_ready(session: Session) -> str | None:
 class Enrollment:
     def __init__(self, session: Session, bundle: Bundle, options: Namespace) -> None:
         self.session = session
+        # "storectl init" records the ID last, so its absence marks an unfinished enrollment.
+        self.is_first = Bundle.load(bundle.directory).cluster_id is None
+        self.addresses = {member.name: (member.host, member.port) for member in bundle.members}
         self.bundle = bundle
         self.options = options
         self.needs_access = not session.has_extension() or self.settled_state() == "unjoined"
@@ -63,18 +67,23 @@ class Enrollment:
     def survey(self) -> None:
         self.donor, self.absent = None, {}
         states = set()
-        for member in self.bundle.members:
-            if member.name == self.bundle.name:
+        voters = []
+        for name, (host, port) in self.addresses.items():
+            if name == self.bundle.name:
                 continue
+            address = {"host": host, "port": str(port), "dbname": self.bundle.database}
             try:
-                peer = Session(self.bundle.address(member) | self.bundle.credentials())
-                state = peer.status()["state"]
+                peer = Session(address | self.bundle.credentials())
+                status = peer.status()
             except psycopg2.Error as error:
-                self.absent[member.name] = describe(error)
+                self.absent[name] = describe(error)
                 continue
-            states.add(state)
-            if state == "leader" or (state in VOTER_STATES and self.donor is None):
-                self.donor = peer
+            states.add(status["state"])
+            if status["state"] in VOTER_STATES:
+                rank = (self.bundle.accepts(status["cluster_id"]), status["state"] == "leader")
+                voters.append((rank, peer))
+        if voters:
+            self.donor = max(voters, key=lambda voter: voter[0])[1]
         if not self.absent and states <= {"unjoined"}:
             self.needs_access = False  # a new cluster has nothing to copy
 
@@ -108,16 +117,58 @@ class Enrollment:
         """Tell whether the member cannot become ready before more members are started."""
         if self.donor is None and self.needs_access:
             return bool(self.absent)
-        reachable = len(self.bundle.members) - len(self.absent)
+        reachable = len(self.addresses) - len(self.absent)
         return reachable <= len(self.absent) and not_ready(self.session) is not None
+
+    def learn_members(self) -> None:
+        """With an outdated bundle, the server joins members that the bundle does not list."""
+        actual = member_list.actual(self.session) if self.session.cluster_id() else {}
+        if actual.items() - self.addresses.items():
+            self.needs_access |= self.is_first and not actual.keys() <= self.addresses.keys()
+            self.addresses |= actual
+            self.survey()
+
+    def announce_address(self) -> None:
+        """The server advertises its own entry, which ALTER SYSTEM may hold from before a move."""
+        member = self.bundle.member
+        entries = member_list.parse(member_list.declared(self.session))
+        if entries.get(member.name) != (member.host, member.port):
+            entries[member.name] = (member.host, member.port)
+            member_list.declare(self.session, member_list.unparse(entries))
+
+    def address_obstacle(self) -> str | None:
+        member = self.bundle.member
+        known = member_list.actual(self.session).get(member.name)
+        if known == (member.host, member.port) or self.session.value("SHOW store.advertise"):
+            return None
+        return f"the other members have not reached {member.entry} yet"
+
+    def update_member_list(self) -> None:
+        """Besides the membership, keep the entries of members that are yet to be set up."""
+        own = member_list.parse(member_list.declared(self.session))
+        entries = own
+        if self.donor and self.donor.cluster_id() == self.session.cluster_id():
+            theirs = member_list.parse(member_list.declared(self.donor))
+            entries = {name: at for name, at in theirs.items() if self.is_first or name in own}
+        member = self.bundle.member
+        entries = entries | member_list.actual(self.session)
+        entries[member.name] = (member.host, member.port)
+        if entries != own:
+            member_list.declare(self.session, member_list.unparse(entries))
 
     def obstacle(self) -> str | None:
         try:
+            self.learn_members()
             if self.needs_access:
                 self.survey()
             if self.needs_access and self.donor:
                 self.provision()
-            return not_ready(self.session) or self.endpoint_obstacle()
+            if reason := not_ready(self.session) or self.address_obstacle():
+                return reason
+            self.learn_members()
+            if self.needs_access and self.donor:
+                return "copying roles and grants"
+            return self.endpoint_obstacle()
         except psycopg2.Error as error:
             # Joining truncates the store's tables under our statements, and a donor may fail.
             if self.session.connection.closed:
@@ -126,6 +177,10 @@ class Enrollment:
 
     def check_same_cluster(self) -> None:
         if self.donor and self.donor.status()["cluster_id"] != self.session.status()["cluster_id"]:
+            own, other = str(self.session.cluster_id()), str(self.donor.cluster_id())
+            is_recorded = self.bundle.cluster_id is not None and self.bundle.accepts(own)
+            if succeeds(own, other) or (is_recorded and not succeeds(other, own)):
+                return
             hint = f'To discard its data, run "storectl member replace {self.bundle.name}".'
             raise CommandError("this server holds another store than the other members", hint)
 

@@ -117,7 +117,10 @@ def server_files(authority: pki.Authority, bundle: Bundle, request: Request) -> 
     # The member's own host comes first, and is dropped when the member moves.
     own = bundle.member.host
     has_names = before[:1] == [own] and set(request.san) <= set(before)
-    if has_names and not request.renew and is_working(authority, path):
+    # "storectl init" tells a former address from a new one by the age of the certificate.
+    is_listed = (bundle.directory / DESCRIPTION).exists()
+    has_moved = is_listed and bundle.member not in Bundle.load(bundle.directory).members
+    if has_names and not (request.renew or has_moved) and is_working(authority, path):
         return {}
     extra = [*(host for host in before[1:] if host not in LOOPBACK[0]), *request.san]
     choices = [list(dict.fromkeys([own, *loopback, *extra])) for loopback in LOOPBACK]

@@ -4,7 +4,7 @@ import re
 
 from psycopg2.extensions import parse_dsn
 
-from storectl.bundle import host_and_port
+from storectl.bundle import HOST_NAME, host_and_port, is_ip_address
 from storectl.database import Session
 from storectl.output import wait_for
 
@@ -32,6 +32,16 @@ def unparse(entries: dict[str, Address]) -> str:
 
 def declared(session: Session) -> str:
     return str(session.value("SHOW store.initial_cluster"))
+
+
+def actual(session: Session) -> dict[str, Address]:
+    """Return the membership, without addresses that a list cannot hold, such as sockets."""
+    members = {member["name"]: address_of(member["conninfo"]) for member in session.members()}
+    return {
+        name: (host, port)
+        for name, (host, port) in members.items()
+        if is_ip_address(host) or HOST_NAME.fullmatch(host)
+    }
 
 
 def declare(session: Session, text: str) -> None:

@@ -15,16 +15,19 @@ import os
 import re
 from argparse import ArgumentParser, ArgumentTypeError, Namespace
 from dataclasses import replace
+from datetime import datetime
 from pathlib import Path
+from tempfile import NamedTemporaryFile
 
+from cryptography import x509
 from psycopg2.sql import SQL, Identifier
 
-from storectl import arguments, configuration, pki
-from storectl.bundle import MEMBER_FILES, Bundle
+from storectl import arguments, configuration, pki, recording
+from storectl.bundle import DESCRIPTION, MEMBER_FILES, Bundle
 from storectl.database import Session
 from storectl.enrollment import Enrollment
 from storectl.errors import CommandError, Exit
-from storectl.output import confirm, progress, report, wait_for
+from storectl.output import confirm, progress, report, wait_for, warn
 from storectl.server import Server, check_shell_safe, open_server
 from storectl.supervisor import Supervisor
 
@@ -94,6 +97,63 @@ def pending_restart(server: Server) -> str | None:
     return names
 
 
+def confirm_restart(server: Server, files: dict[Path, bytes], options: Namespace) -> None:
+    """Predict the restart, because a refused one must leave the files as they are."""
+    path = server.directory / configuration.SETTINGS_FILE
+    before = configuration.read_settings(path)
+    with NamedTemporaryFile() as planned:
+        planned.write(files[path])
+        planned.flush()
+        after = configuration.read_settings(Path(planned.name))
+    fixed = server.connect("postgres").rows(
+        "SELECT name, current_setting(name) AS value FROM pg_settings WHERE context = 'postmaster'"
+    )
+    names = {
+        row["name"]
+        for row in fixed
+        if after.get(row["name"]) not in (None, before.get(row["name"]), row["value"])
+    }
+    if pending := pending_restart(server):
+        names.update(pending.split(", "))
+    if names:
+        confirm(options, f"The server will be restarted to change {', '.join(sorted(names))}.")
+
+
+def merge_installed(source: Bundle, bundle: Bundle, certificate: bytes) -> Bundle:
+    """Keep what a member has learned from its cluster, since the source may be outdated."""
+    installed = Bundle.load(bundle.directory)
+    if installed.cluster_id is None or installed.name != bundle.name:
+        return bundle
+    if installed.member != source.member:
+        current = (bundle.directory / "server.crt").read_bytes()
+        if issued_at(certificate) < issued_at(current):
+            hint = f'Copy the current directory of "{bundle.name}" to this machine.'
+            raise CommandError(f"{source.directory} has a former address of the member", hint)
+    members = [source.member if m.name == source.name else m for m in installed.members]
+    return replace(bundle, members=members, cluster_id=bundle.cluster_id or installed.cluster_id)
+
+
+def issued_at(pem: bytes) -> datetime:
+    certificate = x509.load_pem_x509_certificate(pem)
+    # cryptography 42 added the first attribute and deprecated the second.
+    start: datetime | None = getattr(certificate, "not_valid_before_utc", None)
+    return start or certificate.not_valid_before
+
+
+def record(session: Session, bundle: Bundle, options: Namespace) -> None:
+    cluster_id = str(session.cluster_id())
+    if not bundle.accepts(cluster_id):
+        warn(
+            f'"{bundle.name}" is in the new cluster {cluster_id}, which was founded empty and'
+            f" lacks the data of cluster {bundle.cluster_id}.\nIf that cluster is gone for good,"
+            f' restore a backup, or run "storectl member sync --from {bundle.name} --new-cluster".'
+        )
+    # The source may be read-only, or belong to the user who called sudo.
+    if os.access(options.bundle / DESCRIPTION, os.W_OK):
+        recording.record(session, options.bundle)
+    recording.record(session, bundle.directory, is_new=True)
+
+
 def enroll(server: Server, bundle: Bundle, options: Namespace) -> None:
     query = "SELECT string_agg(name, ', ') FROM pg_file_settings WHERE error IS NOT NULL"
     if names := server.connect("postgres").value(query):
@@ -107,9 +167,12 @@ def enroll(server: Server, bundle: Bundle, options: Namespace) -> None:
     enrollment = Enrollment(session, bundle, options)
     enrollment.survey()
     enrollment.provision()
+    enrollment.announce_address()
     if options.foreground or not enrollment.awaits_others():
         wait_for(enrollment.obstacle, math.inf if options.foreground else options.timeout)
         enrollment.check_same_cluster()
+        enrollment.update_member_list()
+        record(session, bundle, options)
         waiting, text = {}, f"is ready, and serves etcd clients at {bundle.member.etcd_url}"
     else:
         waiting = enrollment.absent
@@ -130,6 +193,11 @@ def run(options: Namespace) -> Exit:
         check_shell_safe(options.pgdata.resolve())
     server = open_server(options.pgdata, options.bindir, source.member.port)
     bundle = replace(source, directory=server.directory / configuration.CERTIFICATES)
+    installed_id = None
+    if configuration.is_configured(server):
+        installed_id = Bundle.load(bundle.directory).cluster_id
+        bundle = merge_installed(source, bundle, contents["server.crt"])
+    contents[DESCRIPTION] = replace(bundle, cluster_id=installed_id).encode()
     files = {bundle.directory / name: content for name, content in contents.items()}
     files |= configuration.plan(server, bundle, options)
 
@@ -138,6 +206,8 @@ def run(options: Namespace) -> Exit:
         confirm(options, "The CA differs. The member will reach only members with the new CA.")
     if not is_repeat and not server.is_new:
         confirm_adoption(server, bundle, options)
+    if is_repeat and not options.foreground and server.is_running():
+        confirm_restart(server, files, options)
     configuration.install(server, files)
 
     if options.foreground:
@@ -145,9 +215,7 @@ def run(options: Namespace) -> Exit:
     if not server.is_running():
         progress("starting the server")
         server.control("start")
-    elif names := pending_restart(server):
-        if is_repeat:
-            confirm(options, f"The server will be restarted to change {names}.")
+    elif pending_restart(server):
         progress("restarting the server")
         server.control("restart")
     else:

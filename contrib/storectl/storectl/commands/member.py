@@ -1,9 +1,10 @@
-"""Add, remove or replace a member, or synchronize roles and grants.
+"""Add, remove, replace or move a member, or synchronize roles and grants.
 
   export STORECTL_CERTS=certs/admin
   storectl member add d=10.0.0.4        then on that machine: storectl init certs/d
   storectl member replace c             rebuild it in place
   storectl member replace c=10.0.0.5    then on that machine: storectl init certs/c
+  storectl member move c=10.0.0.6       keep its data; then init there, and repeat
   storectl member remove d
   storectl member sync --from a
 
@@ -14,28 +15,56 @@ start the new server first; it must preload store and accept the same login.
 """
 
 from argparse import ArgumentParser, Namespace
+from collections.abc import Iterator
 
 import psycopg2
-from psycopg2.extensions import make_dsn, parse_dsn
+from psycopg2.extensions import make_dsn
 
-from storectl import access, arguments, issuing, rebuilding, recording
+from storectl import access, arguments, issuing, member_list, rebuilding, recording
 from storectl.bundle import MEMBER_SYNTAX, Bundle, Member
+from storectl.cluster_id import succeeds
 from storectl.database import Session, connect, describe
 from storectl.errors import CommandError, Exit
-from storectl.member_list import declare, declared
-from storectl.output import confirm, printable, report, warn
+from storectl.member_list import Address, declare
+from storectl.output import confirm, printable, report, wait_for, warn
 
 
 def configure(parser: ArgumentParser) -> None:
     actions = parser.add_subparsers(title="actions", metavar="ACTION", required=True)
     syntaxes = {add: MEMBER_SYNTAX, remove: "NAME", replace: "NAME[=HOST[:PORT[:ETCD_PORT]]]"}
-    for run in (add, remove, replace, sync):
+    syntaxes[move] = "NAME=HOST[:PORT[:ETCD_PORT]]"
+    for run in (add, remove, replace, move, sync):
         action = actions.add_parser(run.__name__, help=run.__doc__, description=run.__doc__)
         if run is sync:
             action.add_argument("--from", dest="member", required=True, help="member to copy from")
+            text = "record its cluster in --certs, in place of one that is gone for good"
+            action.add_argument("--new-cluster", action="store_true", help=text)
         else:
             action.add_argument("member", help=syntaxes[run])
-        arguments.define(action, run, confirms=True, waits=run in (add, replace))
+        arguments.define(action, run, confirms=True, waits=run is not sync)
+
+
+def current_entries(session: Session, bundle: Bundle | None) -> dict[str, Address]:
+    """Return a member's list, corrected for the changes that it missed while it was down."""
+    entries = member_list.parse(member_list.declared(session))
+    if not entries:
+        return entries
+    actual = member_list.actual(session)
+    if bundle and bundle.authority:
+        known = {member.name for member in bundle.members} | actual.keys()
+        entries = {name: address for name, address in entries.items() if name in known}
+    return entries | actual
+
+
+def own_members(session: Session) -> tuple[dict[str, Session], list[str]]:
+    """Like to_all_members(), but skip servers of another cluster at a member's address."""
+    sessions, skipped = session.to_all_members()
+    own = session.cluster_id()
+    for name in [name for name, other in sessions.items() if other.cluster_id() not in (own, None)]:
+        warn(f'"{name}" belongs to another cluster; see "storectl status"')
+        del sessions[name]
+        skipped.append(name)
+    return sessions, skipped
 
 
 class Change:
@@ -47,26 +76,72 @@ class Change:
         entry = connect(options)
         if entry.value("SHOW is_superuser") != "on":
             raise CommandError("changing members requires a superuser", "Use --certs certs/admin.")
-        for member in sorted(entry.members(), key=lambda member: not member["leader"]):
+        self.bundle = bundle = Bundle.load(options.certs) if options.certs else None
+        session = next((other for other in self.others(entry) if other.is_serving()), None)
+        if session is None:
+            hint = 'Run "storectl status" to see what the other members need.'
+            raise CommandError(f'no member other than "{name}" is serving', hint, Exit.UNAVAILABLE)
+        self.session = session
+        self.current = next((m for m in session.members() if m["name"] == name), None)
+        self.listed = next((m for m in bundle.members if m.name == name), None) if bundle else None
+        self.authority = bundle.authority if bundle else None
+        self.entries = current_entries(session, bundle)
+
+    def others(self, entry: Session) -> Iterator[Session]:
+        """Yield the other members of the entry's cluster or of a successor, the leader first."""
+        members = sorted(entry.members(), key=lambda member: not member["leader"])
+        own = entry.cluster_id()
+        for member in members:
+            if member["name"] == self.name:
+                continue
             try:
-                if member["name"] != name and (other := entry.to_member(member)).is_serving():
-                    self.session, self.conninfo = other, member["conninfo"]
-                    break
+                other = entry.to_member(member)
+                its = other.cluster_id()
             except psycopg2.OperationalError as error:
                 warn(f"{member['name']}: {describe(error)}")
-        else:
-            raise CommandError(f'no member other than "{name}" is serving', code=Exit.UNAVAILABLE)
-        self.current = next((m for m in self.session.members() if m["name"] == name), None)
-        bundle = options.certs and Bundle.load(options.certs)
-        self.listed = next((m for m in bundle.members if m.name == name), None) if bundle else None
-        has_authority = bundle and (bundle.directory.parent / "ca.key").exists()
-        self.authority = bundle.directory.parent if has_authority else None
-        entries = (entry.strip() for entry in declared(self.session).split(","))
-        self.entries = {entry.partition("=")[0].strip(): entry for entry in entries if entry}
+                continue
+            if its and (own in (its, None) or succeeds(its, str(own))):
+                yield other
 
     def is_at(self, member: Member) -> bool:
-        address = parse_dsn(self.current["conninfo"]) if self.current else {}
-        return (address.get("host"), int(address.get("port", 5432))) == (member.host, member.port)
+        address = self.current and member_list.address_of(self.current["conninfo"])
+        return address == (member.host, member.port)
+
+    def is_healthy(self) -> bool:
+        if self.current is None:
+            return False
+        try:
+            server = self.session.to_member(self.current)
+            return server.cluster_id() == self.session.cluster_id() and server.is_serving()
+        except psycopg2.OperationalError:
+            return False
+
+    def other_cluster(self, target: Session | None) -> str | None:
+        """Return the ID of the target's cluster, if that is not ours."""
+        its = target.cluster_id() if target and target.has_extension() else None
+        return None if its == self.session.cluster_id() else its
+
+    def check_direction(self, target: Session, its: str) -> None:
+        """Refuse to rebuild a server of the right cluster from the wrong one."""
+        own, source = str(self.session.cluster_id()), self.session.status()["name"]
+        if succeeds(its, own) or succeeds(own, its):
+            is_wrong = succeeds(its, own) and target.status()["state"] != "detached"
+        elif self.bundle and self.bundle.cluster_id:
+            is_wrong = not self.bundle.accepts(own)
+        else:
+            # A member that lost its disk and founded a cluster does not know the others.
+            is_wrong = not self.current and source in [m["name"] for m in target.members()]
+        if is_wrong:
+            raise CommandError(
+                f'"{self.name}" belongs to cluster {its}, which takes precedence over cluster'
+                f' {own} of "{source}"',
+                f'Run "storectl status", and rebuild "{source}" through a member of that cluster.',
+            )
+
+    def check_roles(self, target: Session | None) -> None:
+        """Ask now, so that a refusal leaves everything as it was."""
+        if target:
+            access.check_role_clashes(target, access.export(self.session).rows, self.options)
 
     def reach(self, member: Member | None) -> Session | None:
         """Connect to the member's server, if it runs.  With --certs it can be set up later."""
@@ -87,9 +162,17 @@ class Change:
         return target
 
     def evict(self) -> None:
-        if self.current:
-            query = "SELECT store.remove_member(%s)"
-            self.session.run_long(f'removing member "{self.name}"', query, self.name)
+        if not self.current:
+            return
+        query = "SELECT store.remove_member(%s)"
+        self.session.run_long(f'removing member "{self.name}"', query, self.name)
+        node_id = self.current["node_id"]
+
+        def remains() -> str | None:
+            is_listed = any(member["node_id"] == node_id for member in self.session.members())
+            return f'"{self.name}" is still a member' if is_listed else None
+
+        wait_for(remains, self.options.timeout)
 
     def record(self, member: Member | None) -> None:
         """Record the member's new address, or its removal, in the bundles and on all members."""
@@ -100,26 +183,30 @@ class Change:
         if not self.entries:
             return
         if member:
-            self.entries[self.name] = member.entry
+            self.entries[self.name] = (member.host, member.port)
         else:
             self.entries.pop(self.name, None)
-        sessions, unreachable = self.session.to_all_members()
+        sessions, skipped = own_members(self.session)
         for session in sessions.values():
-            declare(session, ",".join(self.entries.values()))
-        if unreachable:
-            warn(f'run "storectl member sync" when {", ".join(unreachable)} can be reached')
+            declare(session, member_list.unparse(self.entries))
+        if skipped := [name for name in skipped if name != self.name]:
+            command = f"storectl member sync --from {self.session.status()['name']}"
+            warn(f'run "{command}" when {", ".join(skipped)} can be reached')
+
+    def conclude(self, *, is_ready: bool, then: str = "") -> Exit:
+        directory = self.authority and self.authority / self.name
+        source = directory or 'its directory from "storectl certs"'
+        text = f'To finish, copy {source} to the machine and run "storectl init" on it.{then}'
+        text = f'member "{self.name}" is ready' if is_ready else text
+        recording.record(self.session, self.options.certs)
+        report(self.options, {"name": self.name, "ready": is_ready, "certs": directory}, text)
+        return Exit.OK
 
     def finish(self, target: Session | None, *, rebuild: bool) -> Exit:
-        directory = self.authority and self.authority / self.name
         if target:
-            rebuilding.admit(self.session, target, self.options, discard=rebuild)
-            text = f'member "{self.name}" is ready'
-        else:
-            source = directory or 'its directory from "storectl certs"'
-            text = f'To finish, copy {source} to the machine and run "storectl init" on it.'
-        recording.record(self.session, self.options.certs)
-        report(self.options, {"name": self.name, "ready": bool(target), "certs": directory}, text)
-        return Exit.OK
+            confirmed = Namespace(yes=True, timeout=self.options.timeout)  # by check_roles()
+            rebuilding.admit(self.session, target, confirmed, discard=rebuild)
+        return self.conclude(is_ready=target is not None)
 
 
 def add(options: Namespace) -> Exit:
@@ -127,12 +214,17 @@ def add(options: Namespace) -> Exit:
     member = Member.parse(options.member)
     change = Change(options, member.name)
     if change.current and not change.is_at(member):
-        hint = 'Use "storectl member replace" to move it.'
+        hint = 'Use "storectl member move" to keep its data, or "storectl member replace".'
         raise CommandError(f'member "{member.name}" exists at another address', hint)
     target = change.reach(member)
+    hint = f'To discard that data, run "storectl member replace {member.entry}:{member.etcd_port}".'
     if target and target.has_extension() and target.status()["state"] == "detached":
-        hint = f'Rebuild it with "storectl member replace {options.member}".'
         raise CommandError("that server has the data of a former member", hint)
+    if target and change.other_cluster(target):
+        query = "SELECT EXISTS (TABLE store.resources) OR EXISTS (TABLE store.keys)"
+        if len(target.members()) > 1 or target.value(query):
+            raise CommandError("cannot join: that server has the data of another cluster", hint)
+    change.check_roles(target)
     change.record(member)
     return change.finish(target, rebuild=False)
 
@@ -140,11 +232,18 @@ def add(options: Namespace) -> Exit:
 def remove(options: Namespace) -> Exit:
     """Remove a member, whether or not it is running.  Its data is left in place."""
     change = Change(options, options.member)
-    if not (change.current or change.listed or change.name in change.entries):
+    bundles = change.bundle.with_siblings() if change.bundle else []
+    # An interrupted removal can leave the name in any one list.
+    names = {member.name for bundle in bundles for member in bundle.members}
+    change.listed = next((m for b in bundles for m in b.members if m.name == change.name), None)
+    for session in own_members(change.session)[0].values():
+        names |= member_list.parse(member_list.declared(session)).keys()
+    if not (change.current or change.name in names):
         raise CommandError(f'"{change.name}" is not a member')
     confirm(options, f'Member "{change.name}" will leave the cluster and stop serving clients.')
     change.evict()
     change.record(None)
+    recording.record(change.session, options.certs)
     report(options, {"removed": change.name}, f'member "{change.name}" was removed')
     return Exit.OK
 
@@ -156,10 +255,26 @@ def replace(options: Namespace) -> Exit:
     change = Change(options, name)
     if member is None and change.current is None:
         member = change.listed
+        if member is None and name in change.entries:
+            member = Member(name, *change.entries[name], 2379)
     target = change.reach(member)
     if member and change.authority:
         issuing.plan(issuing.Request(change.authority, members=[member]))  # fail before evicting
-    confirm(options, f'The data of member "{name}" will be discarded and copied from the others.')
+    if target is None and change.is_healthy():
+        raise CommandError(
+            f'member "{name}" is healthy, and no server responds at the new address',
+            "Check the address. Then add the new machine under another name and remove"
+            f' "{name}", or stop the server of "{name}" and repeat this command.',
+        )
+    loss = ""
+    if target and (its := change.other_cluster(target)):
+        change.check_direction(target, its)
+        loss = f" It belongs to cluster {its}: acknowledged writes that only it has will be lost."
+    text = f'The data of member "{name}" will be discarded and copied from the others.{loss}'
+    confirm(options, text)
+    if loss and options.yes:
+        warn(text)
+    change.check_roles(target)
     if target is None or (member and not change.is_at(member)):
         change.evict()
     if member:
@@ -167,12 +282,35 @@ def replace(options: Namespace) -> Exit:
     return change.finish(target, rebuild=True)
 
 
+def move(options: Namespace) -> Exit:
+    """Give a member another address, and keep its data."""
+    member = Member.parse(options.member)
+    change = Change(options, member.name)
+    if change.current is None:
+        raise CommandError(f'"{member.name}" is not a member', 'Use "storectl member add".')
+    target = change.reach(member) if change.is_at(member) else None
+    if target and not change.other_cluster(target):
+        advertised = target.value("SHOW store.etcd_advertise")
+        if not change.authority or advertised == member.etcd_url:
+            wait_for(lambda: rebuilding.not_a_voter(change.session, target), options.timeout)
+            change.record(member)
+            return change.conclude(is_ready=True)
+    if change.authority is None:
+        hint = "Use --certs certs/admin beside ca.key, or set store.advertise on the member first."
+        raise CommandError("the member needs a certificate for its new address", hint)
+    # The members' lists change only after the new address has proved to work.
+    issuing.issue(issuing.Request(change.authority, members=[member]))
+    return change.conclude(is_ready=False, then=" Then repeat this command.")
+
+
 def sync(options: Namespace) -> Exit:
     """Give all members the roles, grants and member list of one; other grants are revoked."""
-    sessions, unreachable = connect(options).to_all_members()
+    sessions, unreachable = own_members(connect(options))
     source = sessions.pop(options.member, None)
     if source is None:
         raise CommandError(f'"{options.member}" is not a reachable member')
+    bundle = Bundle.load(options.certs) if options.certs else None
+    entries = member_list.unparse(current_entries(source, bundle))
     wanted = access.export(source)
     changes = {}
     for name, session in sessions.items():
@@ -186,7 +324,12 @@ def sync(options: Namespace) -> Exit:
         if name in changes:
             with session.transaction():
                 access.copy(session, wanted, revoke=True)
-        declare(session, declared(source))
+            if any(access.differences(session, wanted)) and session.version() == wanted.version:
+                hint = f'Run "SELECT * FROM store.check_members()" on "{name}".'
+                raise CommandError(f'the roles or grants of "{name}" still differ', hint)
+        declare(session, entries)
+    declare(source, entries)
+    recording.record(source, options.certs, is_new=options.new_cluster)
     text = f"updated {', '.join(changes)}" if changes else "roles and grants already agree"
     report(options, {"updated": changes, "unreachable": unreachable}, text)
     return Exit.DEGRADED if unreachable else Exit.OK
