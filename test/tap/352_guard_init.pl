@@ -59,7 +59,8 @@ my $rules = slurp_file("$data/pg_hba.conf") =~ s{all cert$}{127.0.0.1/32 cert}mg
 overwrite("$data/pg_hba.conf", $rules);
 append_to_file("$data/store.conf", "work_mem = '5MB'\nfsync = off\n");
 my $started = sql('SELECT pg_postmaster_start_time()');
-refuses($state, [ @init, "$top/certs/a", qw(-c max_connections=50) ], 5, qr/restarted/, 'a restart');
+refuses($state, [ @init, "$top/certs/a", qw(-c max_connections=50) ],
+	5, qr/restarted/, 'a restart');
 succeeds([ @init, "$top/certs/a" ], 'init without a restart');
 is(sql('SELECT pg_postmaster_start_time()'), $started, 'an unconfirmed restart does not happen');
 is(slurp_file("$data/pg_hba.conf"), $rules, 'narrowed rules are kept');
