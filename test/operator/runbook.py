@@ -20,7 +20,7 @@ from waiting import PATIENCE_SECONDS, holds_within
 
 KILL_PROBABILITY = 0.4
 # About the number of steps that each command takes; see preload.c.
-STEPS = {"init": 70, "member": 110, "snapshot": 150, "recover": 200, "certs": 25, "switchover": 30}
+STEPS = dict(init=90, member=80, snapshot=150, recover=150, certs=24, switchover=17, verify=13)
 NEVER = 0
 ATTEMPTS = 6
 HINT_DEPTH = 3
@@ -33,6 +33,7 @@ class Runbook:
         self.site = site
         self.seed = seed
         self.commands = 0
+        self.followed: list[hints.Hint] = []
 
     def run(self, *words: str, on: Machine | None = None, kill_at: int = NEVER) -> Result:
         """Run a command once, on a member's machine or on the workstation."""
@@ -145,9 +146,12 @@ class Runbook:
         return result
 
     def repair_once(self, status: Result, depth: int = 0) -> None:
+        """Follow the first of the hints that were tried least often."""
         advice = [hint for hint in hints.find(status.output) if hint.words[0] != "status"]
         if advice:
-            self.follow(advice[0], None, depth)
+            hint = min(advice, key=self.followed.count)
+            self.followed.append(hint)
+            self.follow(hint, None, depth)
 
     def repair(self) -> None:
         """Do what "storectl status" says, until both it and the servers report health."""
