@@ -161,6 +161,7 @@ help:
 	@echo '                     which must preload store and not have the extension yet'
 	@echo 'make tap             tests with several servers (PROVE_TESTS=test/tap/x.pl for one)'
 	@echo 'make upgrades        rolling upgrade, SQL tests and examples of every earlier release'
+	@echo 'make major-upgrade   three members from PostgreSQL 15 to 18, under load'
 	@echo 'make raft-traces     golden traces of the consensus core'
 	@echo 'make raft-sim        simulate it (SEEDS=n)'
 	@echo 'make unit-test       tests of codecs and rules that need no server'

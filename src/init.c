@@ -125,6 +125,7 @@ _PG_init(void)
 	listen_hook_init();
 	history_hook_init();
 	release_guard_init();
+	dump_upgrade_guard_init();
 	socket_passing_init();
 	reserved_connections_init();
 	member_sessions_init();

@@ -15,6 +15,7 @@
  */
 #include "ipc/endpoint_status.h"
 #include "ipc/worker.h"
+#include "workers/etcd_program.h"
 #include "workers/worker_start.h"
 
 #include <signal.h>
@@ -188,17 +189,13 @@ receive_problems(void)
 static void
 start_program(void)
 {
-	char		path[MAXPGPATH];
+	char	   *path = etcd_program_path();
 	char	   *args[] = {
 		ETCD_PROGRAM, "--conninfo", own_conninfo(), "--login-host", login_hosts(), "--supervised",
 		NULL
 	};
 	int			sockets[2];
 	pid_t		parent = getpid();
-
-	strlcpy(path, my_exec_path, sizeof(path));
-	get_parent_directory(path);
-	strlcat(path, "/" ETCD_PROGRAM, sizeof(path));
 
 	if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, sockets) != 0)
 		ereport(ERROR, (errmsg("could not create a socket for " ETCD_PROGRAM ": %m")));

@@ -8,3 +8,8 @@ tap: export SERVER_CONFIG = $(firstword $(wildcard $(dir $(PGXS))../../../../bin
 upgrades:
 	STORE_ALL_RELEASES=yes PARTS='gcc|Clusters' PROVE_TESTS='$(wildcard test/tap/16*.pl)' \
 		scripts/check
+
+# PostgreSQL 15 and 18 are obtained, unless PG_CONFIG and NEWEST_PG_CONFIG name them.
+.PHONY: major-upgrade
+major-upgrade:
+	$(if $(filter pg_config,$(PG_CONFIG)),env -u PG_CONFIG) scripts/major-upgrade

@@ -9,12 +9,13 @@ from psycopg2.sql import SQL, Literal
 from storectl.database import Row, Session
 from storectl.errors import CommandError
 from storectl.output import confirm, warn
+from storectl.portability import Dialect
 
 # In version 0.2, store.export_access() pastes a role's own search_path into its statement.
 # Statements for settings are therefore never taken from a member.  This query yields those of
 # the current version; sql/schema/export_access.sql explains it.
 SETTINGS = r"""
-    SELECT 'setting' AS kind, r.rolname::text AS name,
+    SELECT 'setting' AS kind, r.rolname::text AS name, setting,
         format('DO %L', format('DECLARE saved pg_catalog.text; BEGIN %s;'
             ' EXCEPTION WHEN invalid_parameter_value OR active_sql_transaction THEN'
             ' RAISE WARNING ''could not copy setting "%%" of role "%%": %%'', %L, %L, SQLERRM; END',
@@ -57,6 +58,7 @@ GRANTED_OBJECT = re.compile(r"^GRANT \w+ ON \w+ (.*?) TO .*", re.S)
 class Export:
     version: str  # of the extension's SQL objects
     rows: list[Row]
+    dialect: Dialect
 
 
 def export(session: Session) -> Export:
@@ -65,7 +67,7 @@ def export(session: Session) -> Export:
         hint = "Run ALTER EXTENSION store UPDATE on all members."
         raise CommandError("copying roles and grants requires version 0.2 of the extension", hint)
     rows = session.rows("SELECT * FROM store.export_access() WHERE kind <> 'setting'")
-    return Export(version, rows + session.rows(SETTINGS))
+    return Export(version, rows + session.rows(SETTINGS), Dialect.of(session))
 
 
 def create_extension(target: Session, wanted: Export | None) -> None:
@@ -89,6 +91,22 @@ def check_role_clashes(target: Session, wanted: list[Row], options: Namespace) -
         confirm(options, f"These existing roles get the cluster's passwords and grants: {clashes}.")
 
 
+def keep_newer_features(
+    wanted: Export, lacking: list[Row], surplus: list[Row]
+) -> tuple[list[Row], list[Row]]:
+    """An older PostgreSQL cannot express these, so it revokes them only with the whole grant."""
+    statements = {row["statement"] for row in wanted.rows}
+    holders = {("privilege", row["name"]) for row in wanted.rows if row["kind"] == "privilege"}
+    kept, revoked = [], []
+    for row in surplus:
+        older = wanted.dialect.translate(row)
+        if older and older["statement"] in statements:
+            kept.append(older)
+        elif older or (row["kind"] != "setting" and (row["kind"], row["name"]) not in holders):
+            revoked.append(row)
+    return missing(lacking, kept), revoked
+
+
 def differences(target: Session, wanted: Export) -> tuple[list[Row], list[Row]]:
     """Return the rows that the target lacks, and those to undo there.
 
@@ -99,6 +117,13 @@ def differences(target: Session, wanted: Export) -> tuple[list[Row], list[Row]]:
     present = export(target)
     lacking = missing(wanted.rows, present.rows)
     surplus = [row for row in missing(present.rows, wanted.rows) if row["undo"]]
+    if wanted.dialect.major > present.dialect.major:
+        translated = list(filter(None, map(present.dialect.translate, wanted.rows)))
+        lacking = missing(translated, present.rows)
+        surplus = missing(surplus, translated)
+    elif wanted.dialect.major < present.dialect.major:
+        lacking = list(filter(None, map(present.dialect.translate, lacking)))
+        lacking, surplus = keep_newer_features(wanted, lacking, surplus)
     source, own = ([*map(int, each.version.split("."))] for each in (wanted, present))
     if source > own:
         objects = {row["identity"] for row in target.rows(EXTENSION_OBJECTS)}
@@ -131,6 +156,11 @@ def copy(target: Session, wanted: Export, *, revoke: bool) -> None:
     # One round trip, because changing a policy locks its table until the commit.
     if statements:
         target.rows(";\n".join(statements))
+    dialect = Dialect.of(target)
+    if dialect.major != wanted.dialect.major:
+        changed = {f"{r['kind']} ({r['name']})" for r in wanted.rows if dialect.translate(r) != r}
+        if changed:
+            warn(f"PostgreSQL {dialect.major} lacks features of: {', '.join(sorted(changed))}")
     if (version := target.version()) != wanted.version:
         warn(
             f"copied grants from version {wanted.version} of the extension to version {version};"

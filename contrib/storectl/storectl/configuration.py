@@ -1,8 +1,15 @@
-"""The configuration of a member: store.conf, a block of pg_hba.conf, and its certificates."""
+"""The configuration of a member: store.conf, a block of pg_hba.conf, and its certificates.
 
+pg_upgradecluster copies postgresql.conf without the files that it includes, and changes the port
+there.  A Debian cluster therefore keeps its port in postgresql.conf, and store.conf and the
+certificates in a directory that belongs to no version, such as /etc/postgresql/store-a.
+"""
+
+import itertools
 import os
 import re
 from argparse import Namespace
+from contextlib import suppress
 from pathlib import Path
 
 from psycopg2.extensions import make_dsn
@@ -18,12 +25,19 @@ from storectl.bundle import (
 )
 from storectl.errors import CommandError
 from storectl.files import write_file
-from storectl.server import Server
+from storectl.server import (
+    DebianServer,
+    Server,
+    debian_clusters,
+    debian_configuration_root,
+    original_user,
+)
 
 SETTINGS_FILE = "store.conf"
 CERTIFICATES = "store-certs"
 HEADER = '# Written by "storectl init", which keeps the settings that you add.\n'
-INCLUDE = f"include '{SETTINGS_FILE}'".encode()
+INCLUDE = re.compile(rb"^include '((?:/.*/store-[^/]+/)?store\.conf)'(?=\r?$)", re.M)
+PORT = re.compile(rb"^([ \t]*port[ \t=]+)[^\s#]+", re.M | re.I)
 SETTING = re.compile(r"^[ \t]*([\w.]+)[ \t=]+(?:'((?:[^'\\\n]|''|\\.)*)'|([^\s#']+))", re.M)
 ESCAPE = re.compile(rb"''|\\([0-7]{1,3})|\\(.)")
 DIRECTIVES = ("include", "include_if_exists", "include_dir")
@@ -127,15 +141,104 @@ hostssl "{database}" +{CERTIFICATE_GROUP} all cert
 """.encode()
 
 
+def included_file(directory: Path) -> Path | None:
+    """Return the store.conf that postgresql.conf includes.  pg_dropcluster leaves unused ones."""
+    with suppress(FileNotFoundError, PermissionError):
+        if match := INCLUDE.search((directory / "postgresql.conf").read_bytes()):
+            return directory / unescape(os.fsdecode(match[1]))
+    return None
+
+
 def is_configured(server: Server) -> bool:
-    """store.conf alone does not tell, because pg_dropcluster leaves it behind."""
-    return INCLUDE in (server.directory / "postgresql.conf").read_bytes().splitlines()
+    return included_file(server.directory) is not None
+
+
+def member_name(directory: Path) -> str | None:
+    path = included_file(directory)
+    return read_settings(path).get("store.node_name") if path else None
+
+
+def needs_relocation(server: Server) -> bool:
+    """Tell whether a Debian cluster has the layout of release 0.2."""
+    path = included_file(server.directory)
+    is_inside = path is not None and path.parent == server.directory
+    return isinstance(server, DebianServer) and is_inside and bool(member_name(server.directory))
+
+
+def certificate_directory(server: Server, name: str) -> Path:
+    """Return where the member's certificates belong.  store.conf belongs next to them."""
+    if not isinstance(server, DebianServer):
+        return server.directory / CERTIFICATES
+    path = included_file(server.directory)
+    if path and path.parent != server.directory:
+        return path.with_name(CERTIFICATES)
+    taken = {included_file(cluster.directory) for cluster in debian_clusters()}
+    names = itertools.chain([name], (f"{name}-{number}" for number in itertools.count(2)))
+    homes = (debian_configuration_root() / f"store-{each}" for each in names)
+    return next(home / CERTIFICATES for home in homes if home / SETTINGS_FILE not in taken)
+
+
+def render(server: Server, home: Path, settings: dict[str, str], block: bytes) -> dict[Path, bytes]:
+    """Return the files that put settings into effect, in the order in which to write them."""
+    path = home / SETTINGS_FILE
+    main, hba = server.directory / "postgresql.conf", Path(server.setting("hba_file"))
+    text, rules = main.read_bytes(), hba.read_bytes()
+    target = SETTINGS_FILE if home == server.directory else str(path)
+    include = os.fsencode("include '" + target.replace("\\", "\\\\").replace("'", "''") + "'")
+    text, count = INCLUDE.subn(lambda _: include, text)
+    text += b"" if count else b"\n" + include + b"\n"
+    if isinstance(server, DebianServer) and "port" in settings:
+        port = os.fsencode(settings["port"])
+        text, count = PORT.subn(lambda match: match[1] + port, text)
+        text += b"" if count else b"port = " + port + b"\n"
+        settings = {name: value for name, value in settings.items() if name != "port"}
+    return {
+        path: format_settings(settings),
+        # The operator may have narrowed the rules.
+        hba: rules if HBA_BLOCK.search(rules) else block + rules,
+        main: text,
+    }
+
+
+def read_relocated(path: Path, home: Path) -> dict[str, str]:
+    """Read a store.conf so that its paths hold in the directory home."""
+    settings = read_settings(path)
+    certificates = Path(settings.get("ssl_cert_file", "")).parent
+    for key, value in settings.items():
+        if key.partition(" ")[0] in DIRECTIVES and home != path.parent:
+            settings[key] = str(path.parent / value)
+        elif certificates.name == CERTIFICATES and certificates != home / CERTIFICATES:
+            settings[key] = value.replace(str(certificates), str(home / CERTIFICATES))
+    return settings
+
+
+def inherit(server: Server, directory: Path, data: Path) -> None:
+    """Install the member's configuration from where it was before an upgrade."""
+    source = included_file(directory)
+    assert source is not None
+    home = certificate_directory(server, str(member_name(directory))).parent
+    certificates = (path for path in source.with_name(CERTIFICATES).iterdir() if path.is_file())
+    files = {home / CERTIFICATES / path.name: path.read_bytes() for path in certificates}
+    # "storectl member" keeps the current member list here.
+    automatic = server.data / "postgresql.auto.conf"
+    present = read_settings(automatic)
+    missing = {
+        name: value
+        for name, value in read_settings(data / automatic.name).items()
+        if name.startswith("store.") and name not in present
+    }
+    if missing:
+        files[automatic] = automatic.read_bytes() + format_settings(missing)[len(HEADER) :]
+    settings, hba = read_relocated(source, home), directory / "pg_hba.conf"
+    match = HBA_BLOCK.search(hba.read_bytes()) if hba.exists() else None
+    block = match[0] if match else hba_block(settings["store.database"])
+    install(server, files | render(server, home, settings, block))
 
 
 def plan(server: Server, bundle: Bundle, options: Namespace) -> dict[Path, bytes]:
     """Return the configuration files for a bundle that is about to be installed."""
-    path = server.directory / SETTINGS_FILE
-    previous = read_settings(path) if is_configured(server) else {}
+    home = bundle.directory.parent
+    previous = read_relocated(home / SETTINGS_FILE, home) if is_configured(server) else {}
     if previous.get("store.node_name", bundle.name) != bundle.name:
         name = previous["store.node_name"]
         raise CommandError(f'{server.data} belongs to member "{name}", not "{bundle.name}"')
@@ -149,21 +252,42 @@ def plan(server: Server, bundle: Bundle, options: Namespace) -> dict[Path, bytes
             raise CommandError(f"ALTER SYSTEM overrides the setting {name}", hint)
     # "storectl member" overrides this one on purpose, because a bundle may be out of date.
     declared = {"store.initial_cluster": ",".join(member.entry for member in bundle.members)}
+    settings = (previous or initial_settings(server)) | declared | wanted
+    return render(server, home, settings, hba_block(bundle.database))
 
-    main, hba = server.directory / "postgresql.conf", Path(server.setting("hba_file"))
-    text, rules = main.read_bytes(), hba.read_bytes()
-    return {
-        path: format_settings((previous or initial_settings(server)) | declared | wanted),
-        # The operator may have narrowed the rules.
-        hba: rules if HBA_BLOCK.search(rules) else hba_block(bundle.database) + rules,
-        main: text if is_configured(server) else text + b"\n" + INCLUDE + b"\n",
-    }
+
+def create_home(home: Path) -> None:
+    """Only postgres and root can write to /etc/postgresql, but a cluster can have any owner."""
+    owner = os.getuid(), os.getgid()
+    try:
+        home.mkdir(mode=0o755, exist_ok=True)
+    except PermissionError:
+        with original_user():
+            home.mkdir(mode=0o755)
+            os.lchown(home, *owner)
+
+
+def link_home(directory: Path, home: Path) -> None:
+    """Keep the files reachable next to postgresql.conf, in place of those that were moved."""
+    for link in (directory / SETTINGS_FILE, directory / CERTIFICATES):
+        if link.resolve() == (home / link.name).resolve():
+            continue
+        # A directory with other content stays.
+        with suppress(OSError):
+            if link.is_dir() and not link.is_symlink():
+                for path in (home / link.name).iterdir():
+                    (link / path.name).unlink(missing_ok=True)
+                link.rmdir()
+            link.unlink(missing_ok=True)
+            link.symlink_to(home / link.name)
 
 
 def install(server: Server, files: dict[Path, bytes]) -> None:
     """Write files, and restore them if PostgreSQL rejects the result."""
     before = {path: path.read_bytes() for path in files if path.exists()}
-    (server.directory / CERTIFICATES).mkdir(mode=0o700, exist_ok=True)
+    home = next(path.parent for path in files if path.name == SETTINGS_FILE)
+    create_home(home)
+    (home / CERTIFICATES).mkdir(mode=0o700, exist_ok=True)
     try:
         for path, content in files.items():
             # postgresql-common reads the settings of all clusters, as any user.
@@ -176,3 +300,4 @@ def install(server: Server, files: dict[Path, bytes]) -> None:
             else:
                 path.unlink(missing_ok=True)
         raise
+    link_home(server.directory, home)

@@ -7,7 +7,8 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass
 from pathlib import Path
 
 from storectl.database import Session
@@ -17,6 +18,8 @@ from storectl.output import progress
 DEBIAN_ROOT = Path("/usr/lib/postgresql")
 INITDB_OPTIONS = ("--auth-local=peer", "--auth-host=scram-sha-256", "--data-checksums")
 LOCALE_OPTIONS = ("--encoding=UTF8", "--locale=C")
+# pg_upgrade starts both of its servers with -b, and only the new one with these options.
+NEW_SERVER_OPTIONS = b'"synchronous_commit=off" "-c" "fsync=off" "-c" "full_page_writes=off"'
 
 
 def execute(*command: object) -> str:
@@ -72,6 +75,49 @@ def find_bindir(given: Path | None, version: str | None) -> Path:
     raise CommandError(f"could not find {server} with the extension store", hint)
 
 
+def is_upgrade_source(data: Path) -> bool:
+    """Tell whether a data directory last ran as the old server of pg_upgrade."""
+    with suppress(OSError):
+        command = (data / "postmaster.opts").read_bytes()
+        return b' "-b"' in command and NEW_SERVER_OPTIONS not in command
+    return False
+
+
+@dataclass(frozen=True)
+class DebianCluster:
+    """A line of pg_lsclusters."""
+
+    version: str
+    name: str
+    port: str
+    data: Path
+
+    @property
+    def directory(self) -> Path:
+        return debian_configuration_root() / self.version / self.name
+
+
+def debian_configuration_root() -> Path:
+    return Path(os.environ.get("PG_CLUSTER_CONF_ROOT") or "/etc/postgresql").absolute()
+
+
+def debian_clusters() -> list[DebianCluster]:
+    if shutil.which("pg_lsclusters") is None:
+        return []
+    # The JSON format needs a Perl module that postgresql-common only recommends.
+    lines = map(str.split, execute("pg_lsclusters", "--no-header").splitlines())
+    return [DebianCluster(words[0], words[1], words[2], Path(words[5])) for words in lines]
+
+
+def refuse_upgrade_source(data: Path, start_command: str) -> None:
+    """The old server has the identity of the member, and lacks its later votes and writes."""
+    if is_upgrade_source(data):
+        hint = f"Name the new data directory with -D, and add --upgraded-from {data}."
+        if (data / "global/pg_control").exists():
+            hint += f' If pg_upgrade failed or only checked, run "{start_command}" first.'
+        raise CommandError(f"{data} is the old data directory of a pg_upgrade", hint)
+
+
 class Server:
     """A server that pg_ctl controls.  The directory is the one with postgresql.conf."""
 
@@ -121,6 +167,7 @@ def open_directory(data: Path, given_bindir: Path | None) -> Server:
     """Use the server in a data directory, and create it if there is none."""
     if (data / "PG_VERSION").exists():
         become(data.stat().st_uid)
+        refuse_upgrade_source(data, f"pg_ctl -D {data} -l {data}/server.log start")
         version = (data / "PG_VERSION").read_text().strip()
         return Server(find_bindir(given_bindir, version), data, is_new=False)
     if data.exists() and any(data.iterdir()):
@@ -147,21 +194,21 @@ def open_directory(data: Path, given_bindir: Path | None) -> Server:
 def open_server(data: Path | None, bindir: Path | None, port: int) -> Server:
     """Open a data directory or, without one, the Debian cluster on a port; create it if needed."""
     data = data and data.resolve()
-    is_debian = shutil.which("pg_lsclusters") is not None
-    # The JSON format needs a Perl module that postgresql-common only recommends.
-    for line in execute("pg_lsclusters", "--no-header").splitlines() if is_debian else []:
-        version, name, its_port, _, _, its_data, *_ = line.split()
-        if Path(its_data) == data or (data is None and its_port == str(port)):
+    # After pg_upgrade, the old and the new cluster can both have the port.
+    for cluster in sorted(debian_clusters(), key=lambda each: is_upgrade_source(each.data)):
+        version, name = cluster.version, cluster.name
+        if cluster.data.resolve() == data or (data is None and cluster.port == str(port)):
+            refuse_upgrade_source(cluster.data, f"pg_ctlcluster {version} {name} start")
             # After the loss of its disk, a cluster still has its configuration in /etc.
-            if not Path(its_data, "PG_VERSION").exists():
-                open_directory(Path(its_data), DEBIAN_ROOT / version / "bin")
+            if not (cluster.data / "PG_VERSION").exists():
+                open_directory(cluster.data, DEBIAN_ROOT / version / "bin")
                 for unused in ("postgresql.conf", "pg_hba.conf", "pg_ident.conf"):
-                    Path(its_data, unused).unlink()
+                    (cluster.data / unused).unlink()
             return open_debian(version, name, is_new=False)
     if data is not None:
         return open_directory(data, bindir)
     bindir = find_bindir(bindir, None)
-    if not is_debian or bindir.parent.parent != DEBIAN_ROOT:
+    if shutil.which("pg_lsclusters") is None or bindir.parent.parent != DEBIAN_ROOT:
         raise CommandError("no data directory is given", "Use --pgdata.", Exit.USAGE)
     version, name = bindir.parent.name, "store" if port == 5432 else f"store{port}"
     progress(f"creating the server {version}/{name}")
@@ -170,7 +217,7 @@ def open_server(data: Path | None, bindir: Path | None, port: int) -> Server:
 
 
 def open_debian(version: str, name: str, *, is_new: bool) -> Server:
-    directory = Path(os.environ.get("PG_CLUSTER_CONF_ROOT", "/etc/postgresql"), version, name)
+    directory = debian_configuration_root() / version / name
     bindir = find_bindir(DEBIAN_ROOT / version / "bin", version)
     become(directory.stat().st_uid)
     return DebianServer(bindir, directory, is_new=is_new)

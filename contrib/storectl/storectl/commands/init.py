@@ -22,7 +22,7 @@ from tempfile import NamedTemporaryFile
 from cryptography import x509
 from psycopg2.sql import SQL, Identifier
 
-from storectl import arguments, configuration, pki, recording
+from storectl import arguments, configuration, major_upgrade, pki, recording
 from storectl.bundle import DESCRIPTION, MEMBER_FILES, Bundle
 from storectl.database import Session
 from storectl.enrollment import Enrollment
@@ -50,6 +50,7 @@ def configure(parser: ArgumentParser) -> None:
         help="data directory (default: $PGDATA, or a cluster managed by pg_ctlcluster)",
     )
     add("--bindir", type=Path, help="directory of the server's programs")
+    add("--upgraded-from", type=Path, metavar="DIR", help="old data directory of pg_upgrade")
     add("--listen", metavar="ADDRESS", help="(default: the member's IP address, or * for a name)")
     add("-c", "--set", type=setting, action="append", default=[], help="a setting, as NAME=VALUE")
     add("--foreground", action="store_true", help="run the server until SIGINT or SIGTERM")
@@ -164,6 +165,7 @@ def enroll(server: Server, bundle: Bundle, options: Namespace) -> None:
         create = SQL("CREATE DATABASE {} TEMPLATE template0 ENCODING 'UTF8' LOCALE 'C'")
         server.connect("postgres").rows(create.format(Identifier(bundle.database)))
         session = server.connect(bundle.database)
+    major_upgrade.resume(server, session, bundle.name, options.upgraded_from)
     enrollment = Enrollment(session, bundle, options)
     enrollment.survey()
     enrollment.provision()
@@ -192,7 +194,8 @@ def run(options: Namespace) -> Exit:
     if options.pgdata and not options.foreground:
         check_shell_safe(options.pgdata.resolve())
     server = open_server(options.pgdata, options.bindir, source.member.port)
-    bundle = replace(source, directory=server.directory / configuration.CERTIFICATES)
+    major_upgrade.prepare(server, source.name, options.upgraded_from)
+    bundle = replace(source, directory=configuration.certificate_directory(server, source.name))
     installed_id = None
     if configuration.is_configured(server):
         installed_id = Bundle.load(bundle.directory).cluster_id
