@@ -62,12 +62,12 @@ refused()
 
 is_ok()
 {
-	storectl status >status 2>&1 && ! grep -q 'WARNING\|CRITICAL' status
+	storectl status >status.txt 2>&1 && ! grep -q 'WARNING\|CRITICAL' status.txt
 }
 
 expect_ok()
 {
-	wait_until 90 is_ok || die "$(cat status)"
+	wait_until 90 is_ok || die "$(cat status.txt)"
 }
 
 write()
@@ -144,4 +144,4 @@ for kind in sql etcd; do
 	count=$(grep -c "^$kind-" acknowledged) || die "no $kind write was acknowledged"
 	say "ok - all members have the $count acknowledged $kind writes"
 done
-cat status
+cat status.txt
