@@ -14,7 +14,7 @@ my @init = ('init', "$top/certs/a", '--yes', '-c', "unix_socket_directories=$top
 my @resume = (@init, "$top/new", '--upgraded-from', "$top/old");
 my @connection = ('-h', $top, '-p', $port);
 my $bindir = (capture(qw(pg_config --bindir)))[1] =~ s/\n//r;
-delete @ENV{qw(PGUSER PGHOST PGPORT)};
+delete @ENV{qw(PGAPPNAME PGUSER PGHOST PGPORT)};
 chdir $top or die "could not enter $top: $!";
 
 END
