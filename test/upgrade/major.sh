@@ -116,9 +116,10 @@ expect_ok
 sql a "CREATE ROLE readers; CREATE ROLE app; SELECT store.grant_read('readers');
 	GRANT ALL ON store.resources TO readers; GRANT readers TO app WITH SET FALSE;
 	GRANT USAGE ON SCHEMA store TO pg_maintain; ALTER ROLE app SET transaction_timeout = '1h'"
-storectl member sync a --yes
+storectl member sync --from a --yes
 for member in a b; do
-	[[ $(storectl member sync $member) == *'already agree'* ]] || die "roles differ from $member"
+	[[ $(storectl member sync --from $member) == *"already agree"* ]] ||
+		die "roles differ from $member"
 done
 expect_ok
 
