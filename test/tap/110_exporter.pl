@@ -130,8 +130,8 @@ is_deeply([ grep { !ask('query', query => $_) } @watched ], [], 'each rule can b
 StoreCluster::stop_writer($writer);
 
 # A member list that lacks the members and names another.
-$leader->append_conf('postgresql.conf',
-	"store.initial_cluster = 'absent=127.0.0.1:" . PostgreSQL::Test::Cluster::get_free_port() . "'");
+my $absent_port = PostgreSQL::Test::Cluster::get_free_port();
+$leader->append_conf('postgresql.conf', "store.initial_cluster = 'absent=127.0.0.1:$absent_port'");
 $leader->reload;
 for my $name (qw(StoreVoterMissing StoreMemberListStale))
 {

@@ -39,13 +39,20 @@ sub sql
 	return "$out$err" =~ s/\n$//r;
 }
 
-sub put { my ($name) = @_; return sql('a', 'SELECT store.put(' . StoreCluster::configmap($name, 1) . ')') }
+sub put
+{
+	my ($name) = @_;
+
+	return sql('a', 'SELECT store.put(' . StoreCluster::configmap($name, 1) . ')');
+}
+
 sub cluster_of { my ($name) = @_; return sql($name, 'SELECT cluster_id FROM store.status') }
 
 succeeds([ 'certs', '-d', "$top/certs",
 		map { "$_=127.0.0.1:$port{$_}:" . PostgreSQL::Test::Cluster::get_free_port() } @names ],
 	'certs');
-succeeds([ 'init', "$top/certs/$_", '-D', "$top/$_", '-c', "unix_socket_directories=$top" ], "init $_")
+succeeds([ 'init', "$top/certs/$_", '-D', "$top/$_", '-c', "unix_socket_directories=$top" ],
+	"init $_")
   for @names;
 put('first');
 sql('c', 'SELECT store.barrier()');
@@ -58,14 +65,16 @@ crash('b');
 
 my $out = refuses(sub { cluster_of('a') }, [@recover], 5, qr/not confirmed/, 'no confirmation');
 like($out, qr/Writes known only to b, c are lost/, 'the unreachable members are named');
-like(fails([ @recover, '--yes' ], 4, qr/founding/, 'quorum loss'), qr/"b" is missing/, 'b is missing');
+like(fails([ @recover, '--yes' ], 4, qr/founding/, 'quorum loss'),
+	qr/"b" is missing/, 'b is missing');
 isnt(my $recovered = cluster_of('a'), $original, 'a new cluster was founded');
 is(sql('a', $CHANGES), $changes, 'the history is unchanged');
 put('third');
 
 start('c');
 $out = refuses(sub { cluster_of('a') . cluster_of('c') },
-	[ @recover, qw(--yes --from c) ], 1, qr/serves clients, and is not replaced/, 'a serving cluster');
+	[ @recover, qw(--yes --from c) ], 1, qr/serves clients, and is not replaced/,
+	'a serving cluster');
 like($out, qr/--from c loses 2 acknowledged.*second.*third/s, 'the lost writes are named');
 fails([ @recover, '--yes' ], 4, qr/"c" is joining/, 'a returning member is rebuilt');
 is(cluster_of('c'), $recovered, 'without founding again');
