@@ -19,7 +19,7 @@ is($status, 0, 'each rule rejects what breaks it') or diag($err);
 my @SEQUENCES = (
 	[ 1, 'grow wipe_first' ],
 	[ 2, 'deploy returning_majority' ],
-	[ 3, 'deploy clones roll_back_all' ]);
+	[ 4, 'deploy clones roll_back_all' ]);
 for (@SEQUENCES)
 {
 	my ($seed, $episodes) = @$_;
