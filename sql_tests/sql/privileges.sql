@@ -264,7 +264,7 @@ WHERE pronamespace::regnamespace::text ~ '^store'
 	AND proname NOT IN ('apply', 'barrier', 'create', 'delete', 'diff', 'export', 'get', 'import',
 		'lead', 'list', 'list_page', 'matches', 'patch', 'put', 'register', 'register_schema',
 		'resign', 'take_lease', 'txn', 'update', 'wait_for', 'watch', 'raft_admit', 'raft_bytes',
-		'sees_prefix', 'check_mirror_gaps', 'decode',
+		'sees_prefix', 'check_mirror_gaps', 'decode', 'snapshot_with_history',
 		'raft_copy', 'raft_digest', 'raft_identity', 'raft_client_urls', 'raft_lease', 'field',
 		'raft_receive', 'raft_secret', 'raft_steer', 'raft_stream', 'raft_probe', 'raft_pledge',
 		'raft_evict', 'export_access', 'snapshot', 'history_start', 'revision_at', 'objects_at',

@@ -53,7 +53,8 @@ my %FUNCTIONS = (
 	raft_identity => [ 'identity', '' ],
 	raft_bytes => [ 'identity', q{'{"a": 1}'} ],
 	raft_stream => [ 'peer', undef ],    # gives the connection away
-	sees_prefix => [ 'read', q{'/'} ], check_mirror_gaps => [ 'read', '0, 0, NULL' ],
+	sees_prefix => [ 'read', q{'/'}, 'partly' ],
+	check_mirror_gaps => [ 'read', '0, 0, NULL', 'partly' ],
 	(map { $_ => [ 'warned', q{'role0', 'none'} ] }
 		qw(grant_privileges revoke_privileges check_holder)),
 	find_garbage => [ 'garbage', q{'{}', 1, 0} ],
