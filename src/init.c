@@ -32,6 +32,7 @@
 #include "ipc/request.h"
 #include "cluster/reserved_connections.h"
 #include "transport/resolver.h"
+#include "ipc/callers.h"
 #include "ipc/copy_status.h"
 #include "replication/incarnation.h"
 #include "common/stats.h"
@@ -58,7 +59,7 @@ static const SharedMemory *const memory[] = {
 	&listeners_memory, &copy_memory, &end_session_memory, &incarnation_memory,
 	&reserved_connections_memory, &resolver_memory, &tid_cache_memory, &range_counts_memory,
 	&lease_clock_memory, &lease_sightings_memory, &token_secret_memory, &endpoint_memory,
-	&recent_changes_memory
+	&recent_changes_memory, &callers_memory
 };
 
 static Size

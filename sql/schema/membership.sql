@@ -27,8 +27,22 @@ CREATE OR REPLACE FUNCTION store.restore_as_new_cluster()
 RETURNS bigint
 LANGUAGE C VOLATILE PARALLEL UNSAFE
 AS 'MODULE_PATHNAME', 'store_restore_as_new_cluster';
-COMMENT ON FUNCTION store.restore_as_new_cluster IS
+COMMENT ON FUNCTION store.restore_as_new_cluster() IS
 	'found a new cluster from the data of this detached, unjoined or only member';
+
+CREATE OR REPLACE FUNCTION store.restore_as_new_cluster(force boolean)
+RETURNS bigint
+LANGUAGE C VOLATILE PARALLEL UNSAFE
+AS 'MODULE_PATHNAME', 'store_restore_as_new_cluster';
+COMMENT ON FUNCTION store.restore_as_new_cluster(boolean) IS
+	'with force, found the cluster even if other members are serving or have later writes';
+
+CREATE OR REPLACE FUNCTION store.detach(cluster_id uuid)
+RETURNS void
+LANGUAGE C VOLATILE PARALLEL UNSAFE
+AS 'MODULE_PATHNAME', 'store_detach';
+COMMENT ON FUNCTION store.detach IS
+	'stop this member of that cluster from voting and serving, and keep its data';
 
 CREATE OR REPLACE FUNCTION store.recover_without_quorum(cluster_id uuid)
 RETURNS bigint

@@ -67,6 +67,30 @@ AS 'MODULE_PATHNAME', 'store_raft_probe';
 COMMENT ON FUNCTION store_internal.raft_probe IS
 	'the identity of this node, whether it is empty or ready, and the address of its leader';
 
+CREATE OR REPLACE FUNCTION store_internal.raft_meet
+(
+	caller_cluster_id uuid,
+	name text,
+	conninfo text,
+	claimed text,
+	index bigint,
+	OUT cluster_id uuid,
+	OUT has_leader boolean,
+	OUT takes_part boolean,
+	OUT voters bigint,
+	OUT caller_conninfo text,
+	OUT last_term bigint,
+	OUT last_index bigint,
+	OUT applied_index bigint,
+	OUT write_index bigint,
+	OUT write_digest text,
+	OUT digest text
+)
+LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE
+AS 'MODULE_PATHNAME', 'store_raft_meet';
+COMMENT ON FUNCTION store_internal.raft_meet IS
+	'compare cluster and log with a caller, which may claim this node as a member of its cluster';
+
 CREATE OR REPLACE FUNCTION store_internal.raft_pledge
 (
 	name text,

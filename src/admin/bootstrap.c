@@ -32,8 +32,11 @@
  * token.  X commits nothing without a majority of the list, so losing the
  * founder loses no write.  Each seat is taken at most once, because pledges
  * precede the founding and a node that is wiped later never has token X again.
- * The argument covers the listed nodes only, so the list must be kept current
- * when members are added.
+ *
+ * The argument covers the listed nodes only, and the list may be outdated.  So
+ * the founder pauses before step 2, and a node refuses to pledge while members
+ * call it.  If their cluster has a leader, the node enters that one instead.  This
+ * does depend on time; rivals.c stops a cluster that was founded in a partition.
  *
  * Replacement.  Every other unjoined node enters as a learner with a new member
  * id, after the leader has removed the member of the same name.  Both are
@@ -55,8 +58,10 @@
 #include "api/api.h"
 #include "api/row_builder.h"
 #include "catalog/pg_extension.h"
+#include "common/clock.h"
 #include "common/compat.h"
 #include "common/initial_cluster.h"
+#include "ipc/callers.h"
 #include "miscadmin.h"
 #include "storage/lock.h"
 #include "storage/log_store.h"
@@ -80,8 +85,8 @@ StaticAssertDecl(MAX_DECLARED_MEMBERS == RAFT_MAX_MEMBERS, "every cluster can be
  * ------------------------------------------------------------------------
  */
 
-static Membership *
-declared_membership(void)
+Membership *
+bootstrap_declared_membership(void)
 {
 	Membership *membership = palloc0(sizeof(Membership));
 	InitialCluster cluster;
@@ -109,6 +114,22 @@ own_instance(const NodeStatus *node)
 					GetSystemIdentifier(), PgStartTime);
 }
 
+bool
+bootstrap_is_self(const NodeStatus *node, const Probe *probe)
+{
+	return probe->problem == NULL && strcmp(probe->instance, own_instance(node)) == 0;
+}
+
+bool
+bootstrap_is_twin(const NodeStatus *node, const Probe *probe)
+{
+	char	   *identity = psprintf("%s/" UINT64_FORMAT "/", cluster_id_text(&node->cluster_id),
+									node->node_id);
+
+	return probe->problem == NULL && !bootstrap_is_self(node, probe) &&
+		strncmp(probe->instance, identity, strlen(identity)) == 0;
+}
+
 Datum
 store_raft_probe(PG_FUNCTION_ARGS)
 {
@@ -129,14 +150,15 @@ store_raft_probe(PG_FUNCTION_ARGS)
 }
 
 PeerRows *
-bootstrap_ask(const char *conninfo, const char *query, ErrorData **error)
+bootstrap_ask_with(const char *conninfo, int timeout_ms, const char *query,
+				   int n_params, const char *const *params, ErrorData **error)
 {
 	MemoryContext caller = CurrentMemoryContext;
 	PeerRows   *volatile rows = NULL;
 
 	PG_TRY();
 	{
-		rows = peer_call(conninfo, Min(store_request_timeout, ASK_TIMEOUT_MS), query, 0, NULL);
+		rows = peer_call(conninfo, Min(store_request_timeout, timeout_ms), query, n_params, params);
 	}
 	PG_CATCH();
 	{
@@ -146,6 +168,12 @@ bootstrap_ask(const char *conninfo, const char *query, ErrorData **error)
 	}
 	PG_END_TRY();
 	return rows;
+}
+
+PeerRows *
+bootstrap_ask(const char *conninfo, const char *query, ErrorData **error)
+{
+	return bootstrap_ask_with(conninfo, ASK_TIMEOUT_MS, query, 0, NULL, error);
 }
 
 char *
@@ -163,7 +191,7 @@ probe_node(const char *conninfo)
 	Probe	   *probe = palloc0(sizeof(Probe));
 	ErrorData  *error = NULL;
 	PeerRows   *rows = bootstrap_ask(conninfo,
-									 "SELECT instance, cluster_id, unjoined, leader"
+									 "SELECT instance, cluster_id, unjoined, leader, ready"
 									 " FROM store_internal.raft_probe()", &error);
 
 	probe->conninfo = conninfo;
@@ -176,6 +204,7 @@ probe_node(const char *conninfo)
 	probe->cluster_id = peer_text(rows, 1);
 	probe->unjoined = strcmp(peer_text(rows, 2), "t") == 0;
 	probe->leader = peer_value(rows, 3);
+	probe->is_ready = strcmp(peer_text(rows, 4), "t") == 0;
 	return probe;
 }
 
@@ -183,7 +212,7 @@ probe_node(const char *conninfo)
 List *
 bootstrap_probe(const NodeStatus *node, const char *conninfo)
 {
-	Membership *declared = declared_membership();
+	Membership *declared = bootstrap_declared_membership();
 	List	   *probes = NIL;
 
 	if (conninfo != NULL)
@@ -247,11 +276,21 @@ bootstrap_find_leader(List *probes)
  * ------------------------------------------------------------------------
  */
 
+void
+bootstrap_refuse_founding(void)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_STORE_UNAVAILABLE),
+			 errmsg("cannot found a cluster: members of an existing one call node \"%s\" as their member",
+					settings_node_name()),
+			 errhint("If they have lost quorum, run \"storectl recover\". If their cluster is obsolete, stop them.")));
+}
+
 Datum
 store_raft_pledge(PG_FUNCTION_ARGS)
 {
 	char	   *name = api_text_argument(fcinfo, 0, "name");
-	Membership *declared = declared_membership();
+	Membership *declared = bootstrap_declared_membership();
 	bytea	   *membership = log_store_encode_membership(declared);
 	const Member *self = membership_find_name(declared, name);
 	AdoptRequest request = {
@@ -274,16 +313,28 @@ store_raft_pledge(PG_FUNCTION_ARGS)
 				 errmsg("the node listed as \"%s\" in store.initial_cluster is named \"%s\"",
 						name, settings_node_name()),
 				 errhint("Correct store.node_name or store.initial_cluster.")));
+	if (callers_called_recently())
+		bootstrap_refuse_founding();
 	request.node_id = self->id;
 	join_adopt(request, membership);
 	PG_RETURN_VOID();
+}
+
+bool
+bootstrap_await_call(void)
+{
+	uint64		deadline = monotonic_ms() + CALL_INTERVAL_MS;
+
+	while (!callers_called_recently() && monotonic_ms() < deadline)
+		cluster_pause();
+	return callers_called_recently();
 }
 
 /* Found the declared cluster if this node is its first member and all are unjoined. */
 static bool
 try_founding(const NodeStatus *node, List *probes)
 {
-	Membership *declared = declared_membership();
+	Membership *declared = bootstrap_declared_membership();
 	AdoptRequest request = {.node_id = declared->members[0].id};
 	bytea	   *membership;
 	ListCell   *cell;
@@ -297,11 +348,13 @@ try_founding(const NodeStatus *node, List *probes)
 			(foreach_current_index(cell) < declared->n_members || probe->problem == NULL))
 			return false;
 	}
-	if (declared->n_members == 0 ||
-		strcmp(((Probe *) linitial(probes))->instance, own_instance(node)) != 0)
+	if (declared->n_members == 0 || !bootstrap_is_self(node, linitial(probes)))
 		return false;
 
-	request.cluster_id = cluster_id_draw(NULL);
+	/* All listed nodes accept peers now.  A call to any of them fails its pledge. */
+	(void) bootstrap_await_call();
+
+	request.cluster_id = cluster_id_draw(NULL, GetCurrentTimestamp());
 	request.token = request.cluster_id;
 	membership = log_store_encode_membership(declared);
 	for (int i = 0; i < declared->n_members; i++)
@@ -432,12 +485,33 @@ bootstrap_lock(bool wait)
 	return LockAcquire(&tag, ExclusiveLock, false, !wait) != LOCKACQUIRE_NOT_AVAIL;
 }
 
+/* Add the cluster that claims this node, unless the list leads to a leader. */
+static List *
+add_claimant(List *probes)
+{
+	char	   *claimant = callers_claimant();
+	Probe	   *probe;
+	ListCell   *cell;
+
+	foreach(cell, probes)
+	{
+		if (((Probe *) lfirst(cell))->leader != NULL)
+			return probes;
+	}
+	if (claimant == NULL)
+		return probes;
+	probe = probe_node(claimant);
+	return probe->leader != NULL ? lappend(probes, probe) : probes;
+}
+
 void
 bootstrap_enter(const NodeStatus *node, const char *conninfo)
 {
 	List	   *probes = bootstrap_probe(node, conninfo);
 	const Probe *contact;
 
+	if (conninfo == NULL)
+		probes = add_claimant(probes);
 	if (try_taking_seat(node, probes) || (conninfo == NULL && try_founding(node, probes)))
 		return;
 	contact = bootstrap_find_leader(probes);

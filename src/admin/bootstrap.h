@@ -24,10 +24,26 @@ typedef struct Probe
 	const char *cluster_id;		/* the token, if it is unjoined */
 	bool		unjoined;
 	const char *leader;			/* address of its leader, or NULL */
+	bool		is_ready;		/* it takes part in its cluster, and has its grants */
 } Probe;
 
 /* Run a query on a node that may be down.  On any failure, return NULL and set *error. */
 extern PeerRows *bootstrap_ask(const char *conninfo, const char *query, ErrorData **error);
+extern PeerRows *bootstrap_ask_with(const char *conninfo, int timeout_ms, const char *query,
+									int n_params, const char *const *params, ErrorData **error);
+
+/* Return the members of store.initial_cluster. */
+extern Membership *bootstrap_declared_membership(void);
+
+/* Tell whether a probe has reached this very node, or another server with its identity. */
+extern bool bootstrap_is_self(const NodeStatus *node, const Probe *probe);
+extern bool bootstrap_is_twin(const NodeStatus *node, const Probe *probe);
+
+/* Tell whether members call this server; wait as long as that can take. */
+extern bool bootstrap_await_call(void);
+
+/* Raise the error for an empty node that is called. */
+extern void bootstrap_refuse_founding(void);
 
 /* Return message and detail of an error as one line. */
 extern char *bootstrap_describe(const ErrorData *error);

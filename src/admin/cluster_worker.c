@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * cluster_worker.c
- *	  The cluster worker, which joins a declared cluster and runs the member check.
+ *	  The cluster worker, which joins a declared cluster and checks the other members.
  *
  * The launcher starts it on demand.  It waits for other servers, which the raft
  * worker must not do.  For that reason it also does not lock the extension as the
@@ -16,7 +16,10 @@
 #include "access/xact.h"
 #include "admin/join.h"
 #include "admin/member_check.h"
+#include "admin/rivals.h"
 #include "cluster/standing.h"
+#include "common/clock.h"
+#include "common/release.h"
 #include "ipc/worker.h"
 #include "storage/ipc.h"
 #include "utils/memutils.h"
@@ -24,6 +27,9 @@
 /* The pause between attempts to join grows by the first, up to the second. */
 #define RETRY_STEP_MS	100
 #define MAX_RETRY_MS	2000
+
+/* How soon to meet members again that are not in good contact. */
+#define MEET_AGAIN_MS	3000
 
 extern PGDLLEXPORT void store_cluster_main(Datum arg);
 
@@ -67,6 +73,24 @@ try_joining(MemoryContext context)
 	MemoryContextReset(context);
 }
 
+static void
+check_cluster(void)
+{
+	bool		has_met;
+
+	worker_begin("meeting members");
+	has_met = release_installed() >= RELEASE_0_3 && rivals_check();
+	worker_commit();
+	if (standing_published() == STANDING_JOINED)
+	{
+		worker_begin("checking the members");
+		member_check_run();
+		worker_commit();
+	}
+	if (has_met && pg_atomic_read_u64(&progress->check_due_ms) > monotonic_ms() + MEET_AGAIN_MS)
+		pg_atomic_write_u64(&progress->check_due_ms, monotonic_ms() + MEET_AGAIN_MS);
+}
+
 void
 store_cluster_main(Datum arg)
 {
@@ -83,11 +107,6 @@ store_cluster_main(Datum arg)
 		worker_sleep(pause_ms);
 		worker_check();
 	}
-	if (standing_published() == STANDING_JOINED)
-	{
-		worker_begin("checking the members");
-		member_check_run();
-		worker_commit();
-	}
+	check_cluster();
 	proc_exit(0);
 }

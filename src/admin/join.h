@@ -63,4 +63,7 @@ extern void join_finish(void);
 /* Pass an operator's decision to the raft worker; cluster_id may be NULL. */
 extern Answer recover_decide(RecoverVerb verb, const pg_uuid_t *cluster_id);
 
+/* Have the raft worker stop this member of that cluster: RECOVER_DETACH or RECOVER_YIELD. */
+extern void recover_stop(RecoverVerb verb, const pg_uuid_t *cluster_id, const char *reason);
+
 #endif							/* STORE_JOIN_H */

@@ -25,6 +25,7 @@
 #include "common/compat.h"
 #include "common/freed_memory.h"
 #include "transport/socket_passing.h"
+#include "ipc/callers.h"
 #include "ipc/raft_queue.h"
 #include "replication/message_check.h"
 #include "miscadmin.h"
@@ -97,6 +98,7 @@ store_raft_receive(PG_FUNCTION_ARGS)
 	char	   *data;
 
 	policy_check_peer();
+	callers_note_call();
 	if (!message_check_length(length, &refusal))
 		refuse_message(&refusal);
 
@@ -234,6 +236,7 @@ store_raft_stream(PG_FUNCTION_ARGS)
 
 	check_database();
 	policy_check_peer();
+	callers_note_call();
 	reserved_connections_add_role(GetUserId());
 	if (status_worker_pid(WORKER_RAFT) == 0 || status_is_detached())
 		ereport(FATAL,

@@ -11,6 +11,7 @@
  *-------------------------------------------------------------------------
  */
 #include "admin/join.h"
+#include "admin/rivals.h"
 #include "api/api.h"
 
 #include "access/xact.h"
@@ -19,12 +20,14 @@
 #include "ipc/raft_queue.h"
 #include "ipc/request.h"
 #include "ipc/node_status.h"
+#include "mb/pg_wchar.h"
 #include "storage/backup_file.h"
 #include "storage/row_policy.h"
 #include "utils/builtins.h"
 #include "utils/resowner.h"
 #include "utils/uuid.h"
 
+STORE_FUNCTION(store_detach);
 STORE_FUNCTION(store_keep_identity);
 STORE_FUNCTION(store_restore_as_new_cluster);
 STORE_FUNCTION(store_restore_snapshot);
@@ -44,6 +47,30 @@ recover_decide(RecoverVerb verb, const pg_uuid_t *cluster_id)
 	request_begin(&id);
 	request_call(QUEUED_RECOVER, &id, (char *) &request, sizeof(request), &answer);
 	return answer;
+}
+
+void
+recover_stop(RecoverVerb verb, const pg_uuid_t *cluster_id, const char *reason)
+{
+	RecoverRequest request = {.verb = verb, .cluster_id = *cluster_id};
+	RequestId	id;
+	Answer		answer;
+
+	memcpy(request.reason, reason,
+		   pg_mbcliplen(reason, strlen(reason), sizeof(request.reason) - 1));
+	request_begin(&id);
+	request_call(QUEUED_RECOVER, &id, (char *) &request, sizeof(request), &answer);
+}
+
+Datum
+store_detach(PG_FUNCTION_ARGS)
+{
+	policy_check_superuser("store.detach()");
+	api_check_argument(fcinfo, 0, "cluster_id");
+	api_check_write("store.detach()");
+	recover_stop(RECOVER_DETACH, PG_GETARG_UUID_P(0), DETACHED_BY_OPERATOR);
+	(void) cluster_await_running();
+	PG_RETURN_VOID();
 }
 
 /*
@@ -105,6 +132,8 @@ store_restore_as_new_cluster(PG_FUNCTION_ARGS)
 {
 	policy_check_superuser("store.restore_as_new_cluster()");
 	api_check_write("store.restore_as_new_cluster()");
+	if (PG_NARGS() == 0 || PG_ARGISNULL(0) || !PG_GETARG_BOOL(0))
+		rivals_check_recovery();
 	return new_cluster(RECOVER_AS_NEW_CLUSTER, NULL);
 }
 
@@ -187,5 +216,6 @@ store_recover_without_quorum(PG_FUNCTION_ARGS)
 				 errmsg("argument \"cluster_id\" must not be null"),
 				 errhint("Pass cluster_id of store.status to confirm which cluster is abandoned.")));
 	api_check_write("store.recover_without_quorum()");
+	rivals_check_recovery();
 	return new_cluster(RECOVER_WITHOUT_QUORUM, PG_GETARG_UUID_P(0));
 }

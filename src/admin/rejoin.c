@@ -19,6 +19,7 @@
 #include "admin/bootstrap.h"
 
 #include "admin/join.h"
+#include "admin/rivals.h"
 #include "api/api.h"
 #include "cluster/standing.h"
 #include "common/clock.h"
@@ -82,6 +83,8 @@ leave_and_reset(const NodeStatus *node, const char *conninfo)
 
 	if (strcmp(contact->cluster_id, cluster_id_text(&node->cluster_id)) != 0)
 		check_other_cluster(node, contact, conninfo != NULL);
+	else if (conninfo == NULL)
+		rivals_check_discarding(node, contact->leader);
 
 	/* A detached node with a new name is a clone, which must leave its original alone. */
 	bootstrap_evict_self(node, takes_part(node) ? node->name : settings_node_name(), contact);

@@ -120,6 +120,7 @@ api_problem(const NodeStatus *node)
 	const char *stall = api_stall(node);
 	const char *lock = lock_conflict_problem();
 	const char *problems[] = {
+		node->problems[PROBLEM_FORK],
 		node->problems[WORKER_RAFT],
 		standing_problem(node),
 		node->problems[WORKER_LAUNCHER],

@@ -198,7 +198,7 @@ founding_describe_cluster(RaftState *state)
 	Member		self = {.id = 1, .role = RAFT_VOTER};
 
 	memset(state, 0, sizeof(*state));
-	state->cluster_id = cluster_id_draw(NULL);
+	state->cluster_id = cluster_id_draw(NULL, GetCurrentTimestamp());
 	state->node_id = self.id;
 	state->base_membership.next_id = self.id + 1;
 	state->base_membership.version = configuration_supported_version();
@@ -230,7 +230,7 @@ load_snapshot(RaftState *next)
 
 		/* Members of the cluster that saved the file must retire if they return. */
 		if (origin.has_cluster_id)
-			next->cluster_id = cluster_id_draw(&origin.cluster_id);
+			next->cluster_id = cluster_id_draw(&origin.cluster_id, GetCurrentTimestamp());
 		CommandCounterIncrement();
 	}
 	PG_CATCH();
@@ -305,7 +305,7 @@ found_cluster(const FormerMember *former, uint64 applied)
 	founding.limitation = history_jump_limitation();
 	founding_describe_cluster(next);
 	if (former->state.node_id != 0 && standing_of(&former->state) != STANDING_UNJOINED)
-		next->cluster_id = cluster_id_draw(&former->state.cluster_id);
+		next->cluster_id = cluster_id_draw(&former->state.cluster_id, GetCurrentTimestamp());
 	worker_commit();
 	next->term = next->base_term = former->state.term + 1;
 	next->base_index = choose_base(find_last_revision(former));
@@ -335,6 +335,7 @@ found_cluster(const FormerMember *former, uint64 applied)
 			 errdetail("The log ended at entry " UINT64_FORMAT " and was applied up to " UINT64_FORMAT "; revisions continue after "
 					   UINT64_FORMAT ".",
 					   former->last_index, applied, next->base_index)));
+	status_set_problem(PROBLEM_FORK, NULL);
 	answer.index = next->base_index;
 	answer.data = add_history_loss(describe_loss(former, applied), history_damage);
 	if (answer.data != NULL)

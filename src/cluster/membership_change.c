@@ -439,9 +439,8 @@ membership_change_upgrade(uint64 now_ms, struct raft_event *event, LogEntry *ent
  * ------------------------------------------------------------------------
  */
 
-/* Tell whether nothing is stored, and nothing is under way that would be. */
-static bool
-is_idle_and_empty(void)
+bool
+membership_change_is_idle_and_empty(void)
 {
 	bool		empty;
 
@@ -467,7 +466,7 @@ may_adopt(const QueuedRecord *record, const RaftState *former)
 		return request_refuse(&record->request, ERRCODE_STORE_UNAVAILABLE,
 							  "the identity of this node was changed concurrently",
 							  NULL, "Try again.");
-	if (!unjoined && !is_idle_and_empty())
+	if (!unjoined && !membership_change_is_idle_and_empty())
 		return request_refuse(&record->request, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 							  "cannot join: the store of this node is not empty",
 							  "Joining a cluster would replace its resources and history.",

@@ -81,4 +81,7 @@ extern bool membership_change_upgrade(uint64 now_ms, struct raft_event *event, L
  */
 extern void membership_change_adopt(const QueuedRecord *record);
 
+/* Tell whether nothing is stored, and nothing is under way that would be. */
+extern bool membership_change_is_idle_and_empty(void);
+
 #endif							/* STORE_MEMBERSHIP_CHANGE_H */

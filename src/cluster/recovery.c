@@ -39,7 +39,8 @@
 
 #define SHUT_OUT_HINT \
 	"Call store.rejoin() to rebuild this member," \
-	" or store.restore_as_new_cluster() to create a new cluster from its data."
+	" or store.restore_as_new_cluster() to create a new cluster from its data." \
+	" If no member is serving, run \"storectl recover\"."
 
 /* What raft_state says of a member that was removed, in place of a reason. */
 #define REMOVED_MARK	"it was removed from its cluster"
@@ -74,6 +75,14 @@ static bool
 is_shut_out(const RaftState *state)
 {
 	return state->shut_out[0] != '\0' && standing_of(state) != STANDING_CATCHING_UP;
+}
+
+/* Tell whether the member was stopped without having lost anything. */
+static bool
+is_resumable(const RaftState *state)
+{
+	return strcmp(state->shut_out, DETACHED_BY_OPERATOR) == 0 ||
+		strcmp(state->shut_out, DETACHED_AS_CLONE) == 0;
 }
 
 static bool
@@ -143,7 +152,7 @@ keep_identity(const QueuedRecord *record)
 					   psprintf("Reason: %s.", detached.reason), SHUT_OUT_HINT);
 		return;
 	}
-	if (is_shut_out(state))
+	if (is_shut_out(state) && !is_resumable(state))
 	{
 		request_refuse(&record->request, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 					   "cannot keep the identity of a fenced member",
@@ -155,7 +164,8 @@ keep_identity(const QueuedRecord *record)
 
 	worker_begin("keeping the identity of the member");
 	server_identity_here(&here);
-	log_store_save_start(&here, server_identity_next_start(state->start), state->shut_out);
+	log_store_save_start(&here, server_identity_next_start(state->start),
+						 is_resumable(state) ? "" : state->shut_out);
 	worker_commit();
 	ereport(LOG, (errmsg("keeping the identity of this node at the administrator's request")));
 	request_answer(&record->request, &answer);
@@ -188,7 +198,7 @@ give_up_cluster(const QueuedRecord *record, const pg_uuid_t *cluster_id)
 		request_refuse(&record->request, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 					   "cannot recover from a detached node",
 					   psprintf("Reason: %s.", detached.reason),
-					   "Use a surviving member that is not detached, or call store.restore_as_new_cluster().");
+					   "\"storectl recover\" compares the members, and shows what each choice loses.");
 	else if (state->node_id != 0 && !is_cluster(record, cluster_id, state))
 		return;
 	else
@@ -216,6 +226,12 @@ serve_verb(const QueuedRecord *record)
 		case RECOVER_RESET:
 			if (request_claim(&record->request))
 				standing_reset(&detached.membership, &record->request);
+			break;
+		case RECOVER_DETACH:
+		case RECOVER_YIELD:
+			if (is_cluster(record, &request->cluster_id, &detached.former.state) &&
+				request_claim(&record->request))
+				request_answer(&record->request, &(Answer) {.kind = ANSWER_INDEX});
 			break;
 	}
 }
@@ -344,6 +360,7 @@ recovery_run_detached(const char *reason, const char *damage)
 	pg_atomic_write_u32(&progress->divergence,
 						has_diverged(&former->state) ? DIVERGENCE_FOUND : DIVERGENCE_NONE);
 	pg_atomic_write_u32(&progress->standing, standing_of(&former->state));
+	pg_atomic_write_u64(&progress->check_due_ms, 0);
 	raft_queue_begin();
 	if (is_unjoined())
 	{
@@ -542,6 +559,34 @@ may_abandon(const QueuedRecord *record, const RecoverRequest *request,
 	return false;
 }
 
+/* Serve RECOVER_DETACH and RECOVER_YIELD. */
+static void
+detach(const QueuedRecord *record, const RecoverRequest *request)
+{
+	RaftState  *state = palloc(sizeof(RaftState));
+	const char *reason = request->reason;
+
+	worker_begin("reading the state of this member");
+	log_store_read_state(state);
+	worker_commit();
+	if (!is_cluster(record, &request->cluster_id, state) || !request_claim(&record->request))
+		return;
+	if (request->verb == RECOVER_YIELD && membership_change_is_idle_and_empty())
+	{
+		ereport(LOG, (errmsg("this empty node leaves its cluster: %s", reason)));
+		standing_reset(configuration_current(), &record->request);
+	}
+
+	/* The reason replaces the standing, so only a full member may resume. */
+	if (state->shut_out[0] != '\0')
+		reason = psprintf("%s, and %s", reason, state->shut_out);
+	save_reason("detaching this member", pnstrdup(reason, pg_mbcliplen(reason, strlen(reason),
+																	   SHUT_OUT_SIZE - 1)));
+	status_set_stopped();
+	request_answer(&record->request, &(Answer) {.kind = ANSWER_INDEX});
+	proc_exit(1);
+}
+
 void
 recovery_serve(const QueuedRecord *record, const struct raft_update *update)
 {
@@ -554,6 +599,11 @@ recovery_serve(const QueuedRecord *record, const struct raft_update *update)
 	{
 		if (request_claim(&record->request))
 			standing_reset(configuration_current(), &record->request);
+		return;
+	}
+	if (request->verb == RECOVER_DETACH || request->verb == RECOVER_YIELD)
+	{
+		detach(record, request);
 		return;
 	}
 	is_alone = request->verb == RECOVER_AS_NEW_CLUSTER && configuration_current()->n_members == 1;

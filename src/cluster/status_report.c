@@ -17,6 +17,7 @@
 #include "miscadmin.h"
 #include "replication/proposals.h"
 #include "replication/configuration.h"
+#include "ipc/callers.h"
 #include "ipc/copy_status.h"
 #include "ipc/read_index.h"
 #include "common/stats.h"
@@ -108,6 +109,8 @@ find_problem(raft_id leader, bool removed)
 							leader == 0 ? "member" : "leader",
 							member->name, error);
 	}
+	if (leader == 0 && !callers_address_is_confirmed())
+		return "no leader is known; no member has reached this node at its address since the server started";
 	return leader == 0 ? "no leader is known" : discovery_problem();
 }
 

@@ -10,6 +10,7 @@
 #include "ipc/node_status.h"
 
 #include "common/clock.h"
+#include "protocol/cluster_id.h"
 #include "common/compat.h"
 #include "miscadmin.h"
 #include "mb/pg_wchar.h"
@@ -346,6 +347,18 @@ status_is_addressee(const pg_uuid_t *cluster_id, uint64 node_id)
 		memcmp(&shared->node.cluster_id, cluster_id, sizeof(pg_uuid_t)) == 0;
 	LWLockRelease(node_lock);
 	return result;
+}
+
+bool
+status_has_replaced(const pg_uuid_t *cluster_id, pg_uuid_t *successor)
+{
+	bool		is_member;
+
+	LWLockAcquire(node_lock, LW_SHARED);
+	is_member = shared->node.running && !shared->node.detached && !shared->node.removed;
+	*successor = shared->node.cluster_id;
+	LWLockRelease(node_lock);
+	return is_member && cluster_id_succeeds(successor, cluster_id);
 }
 
 bool

@@ -44,6 +44,7 @@ enum
 	PROBLEM_MEMBER_CHECK,		/* all findings of admin/member_check.c */
 	PROBLEM_GRANTS,				/* of those, why this member is not ready */
 	PROBLEM_KEY_GRANTS,			/* of those, why it is not ready for etcd clients */
+	PROBLEM_FORK,				/* members whose log has forked; admin/rivals.c */
 	N_PROBLEMS
 };
 
@@ -394,6 +395,9 @@ extern uint64 status_leader_term(void);
 
 /* Tell whether this node is that member of that cluster. */
 extern bool status_is_addressee(const pg_uuid_t *cluster_id, uint64 node_id);
+
+/* Tell whether the cluster of this node has replaced that one, and if so return its ID. */
+extern bool status_has_replaced(const pg_uuid_t *cluster_id, pg_uuid_t *successor);
 
 /* Tell whether that was a member that has been removed, as a committed membership says. */
 extern bool status_is_former(uint64 node_id);

@@ -93,13 +93,20 @@ typedef enum RecoverVerb
 	RECOVER_KEEP_IDENTITY,		/* this copy is the member */
 	RECOVER_AS_NEW_CLUSTER,		/* a detached node founds another cluster */
 	RECOVER_WITHOUT_QUORUM,		/* a survivor does */
-	RECOVER_RESET				/* discard all data and become unjoined */
+	RECOVER_RESET,				/* discard all data and become unjoined */
+	RECOVER_DETACH,				/* stop taking part, and keep the tables */
+	RECOVER_YIELD				/* the same for a lone member; reset it if it is empty */
 } RecoverVerb;
+
+/* Reasons that store.keep_identity() overrules.  They are stored: do not reword. */
+#define DETACHED_BY_OPERATOR	"an administrator has detached it"
+#define DETACHED_AS_CLONE		"it is a clone: its original is running at the address of the member"
 
 typedef struct RecoverRequest
 {
 	RecoverVerb verb;
-	pg_uuid_t	cluster_id;		/* what is given up; WITHOUT_QUORUM only */
+	pg_uuid_t	cluster_id;		/* what is given up; WITHOUT_QUORUM, DETACH, YIELD */
+	char		reason[256];	/* to follow "this node is detached: "; DETACH, YIELD */
 	char		snapshot[MAXPGPATH];	/* file to load, or empty; AS_NEW_CLUSTER only */
 } RecoverRequest;
 

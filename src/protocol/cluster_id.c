@@ -10,7 +10,6 @@
 #include "protocol/cluster_id.h"
 
 #include "utils/fmgrprotos.h"
-#include "utils/timestamp.h"
 
 #define KIND_BYTE		6
 #define KIND_FOUNDED	0x80
@@ -19,12 +18,6 @@
 #define FAMILY_SIZE		4
 
 static const int time_bytes[] = {7, 9, 10, 11};
-
-static int64
-now_seconds(void)
-{
-	return timestamptz_to_time_t(GetCurrentTimestamp());
-}
 
 static int64
 founding_time(const pg_uuid_t *id)
@@ -39,10 +32,10 @@ founding_time(const pg_uuid_t *id)
 }
 
 pg_uuid_t
-cluster_id_draw(const pg_uuid_t *predecessor)
+cluster_id_draw(const pg_uuid_t *predecessor, TimestampTz now)
 {
 	pg_uuid_t	id = *DatumGetUUIDP(DirectFunctionCall1(gen_random_uuid, (Datum) 0));
-	int64		seconds = now_seconds();
+	int64		seconds = timestamptz_to_time_t(now);
 
 	id.data[KIND_BYTE] = predecessor != NULL ? KIND_RECOVERED : KIND_FOUNDED;
 	if (predecessor != NULL)
@@ -76,9 +69,9 @@ cluster_id_is_related(const pg_uuid_t *a, const pg_uuid_t *b)
 }
 
 int64
-cluster_id_age_seconds(const pg_uuid_t *id)
+cluster_id_age_seconds(const pg_uuid_t *id, TimestampTz now)
 {
-	return now_seconds() - founding_time(id);
+	return timestamptz_to_time_t(now) - founding_time(id);
 }
 
 bool

@@ -24,17 +24,18 @@
 #define STORE_CLUSTER_ID_H
 
 #include "common/store.h"
+#include "utils/timestamp.h"
 #include "utils/uuid.h"
 
 /* Draw the ID of a cluster that is founded now: empty, or from the data of a predecessor. */
-extern pg_uuid_t cluster_id_draw(const pg_uuid_t *predecessor);
+extern pg_uuid_t cluster_id_draw(const pg_uuid_t *predecessor, TimestampTz now);
 
 extern bool cluster_id_equals(const pg_uuid_t *a, const pg_uuid_t *b);
 extern bool cluster_id_is_recovered(const pg_uuid_t *id);
 extern bool cluster_id_is_related(const pg_uuid_t *a, const pg_uuid_t *b);
 
 /* Return the time since the founding, which is negative if the clocks differ. */
-extern int64 cluster_id_age_seconds(const pg_uuid_t *id);
+extern int64 cluster_id_age_seconds(const pg_uuid_t *id, TimestampTz now);
 
 /* Tell whether a cluster was recovered later in the same family.  This orders them totally. */
 extern bool cluster_id_succeeds(const pg_uuid_t *later, const pg_uuid_t *earlier);

@@ -10,6 +10,7 @@
 #include "replication/message_check.h"
 
 #include "ipc/raft_queue.h"
+#include "protocol/cluster_id.h"
 #include "protocol/jsonb_validate.h"
 #include "protocol/peer_message.h"
 #include "protocol/peer_message.h"
@@ -82,14 +83,27 @@ check_content(const char *data, Size length)
 	return problem;
 }
 
+/* A member of a predecessor is retired as if fenced, which all releases understand. */
+static bool
+refuse_stranger(const MessageHeader *header, Refusal *refusal)
+{
+	pg_uuid_t	successor;
+
+	if (status_has_replaced(&header->origin.cluster_id, &successor))
+		return refuse(refusal, STAT_REFUSED_SHUT_OUT,
+					  psprintf("its cluster was replaced by the recovered cluster %s",
+							   cluster_id_text(&successor)), NULL);
+	return refuse(refusal, STAT_REFUSED_FOREIGN,
+				  psprintf("this node is not member " UINT64_FORMAT " of that cluster, or is detached",
+						   header->to), NULL);
+}
+
 /* Check whose words these may be, and to whom they may be said. */
 static bool
 check_parties(const MessageHeader *header, uint64 speaker, Refusal *refusal)
 {
 	if (!status_is_addressee(&header->origin.cluster_id, header->to))
-		return refuse(refusal, STAT_REFUSED_FOREIGN,
-					  psprintf("this node is not member " UINT64_FORMAT " of that cluster, or is detached",
-							   header->to), NULL);
+		return refuse_stranger(header, refusal);
 	if (header->from == header->to)
 		return refuse(refusal, STAT_REFUSED_FORGED, "this node sends no messages to itself", NULL);
 	if (speaker != 0 && header->from != speaker)

@@ -56,6 +56,7 @@
 #include <limits.h>
 
 #include "common/clock.h"
+#include "ipc/callers.h"
 #include "transport/libpq_options.h"
 #include "lib/ilist.h"
 #include "libpq-fe.h"
@@ -575,6 +576,10 @@ connection_space(Connection *connection)
 		connection->wanted = true;
 		return 0;
 	}
+
+	/* A message of a clone would fence its original.  Connecting does not. */
+	if (!callers_address_is_confirmed())
+		return 0;
 	if (connection->status.queued_bytes >= CONNECTION_QUEUE_SIZE)
 		return 0;
 	return CONNECTION_QUEUE_SIZE - connection->status.queued_bytes;

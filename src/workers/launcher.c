@@ -27,6 +27,7 @@
 #include "cluster/standing.h"
 #include "catalog/pg_database.h"
 #include "common/clock.h"
+#include "ipc/callers.h"
 #include "ipc/member_sessions.h"
 #include "miscadmin.h"
 #include "pgstat.h"
@@ -151,7 +152,8 @@ is_check_due(uint64 now)
 	static uint64 last_digest;
 
 	if (standing_published() != STANDING_JOINED)
-		return false;
+		return standing_published() == STANDING_CATCHING_UP && !callers_address_is_confirmed() &&
+			!status_is_detached();
 	status_read(&node);
 	if (members_digest(&node) != last_digest)
 		pg_atomic_write_u64(&progress->check_due_ms, 0);

@@ -22,6 +22,7 @@
 #include "cluster/lock_conflict.h"
 #include "common/clock.h"
 #include "common/pg_prng.h"
+#include "common/release.h"
 #include "cluster/divergence.h"
 #include "cluster/disk_health.h"
 #include "replication/forward.h"
@@ -43,6 +44,7 @@
 #include "ipc/request.h"
 #include "cluster/reserved_connections.h"
 #include "replication/configuration.h"
+#include "ipc/callers.h"
 #include "ipc/copy_status.h"
 #include "storage/ipc.h"
 #include "storage/latch.h"
@@ -814,6 +816,10 @@ read_tables(void *arg)
 	ready_restore(&worker.node, &opening->log, opening->applied_index, &worker.options);
 	opening->problem = recovery_begin_start(&opening->log.state);
 	reserved_connections_read_roles();
+
+	/* A lone member can fence no other, and a move is checked with the SQL objects of 0.3. */
+	if (opening->log.membership.n_members == 1 || release_installed() < RELEASE_0_3)
+		callers_confirm_address();
 }
 
 static void

@@ -1,0 +1,119 @@
+/*-------------------------------------------------------------------------
+ *
+ * log_position.c
+ *	  Where a node's log stands, for comparing members whose disks may have been restored.
+ *
+ * Copyright (c) 2026, store contributors
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "admin/log_position.h"
+
+#include "access/xact.h"
+#include "api/api.h"
+#include "catalog/pg_type.h"
+#include "common/compat.h"
+#include "etcd_api/call.h"
+#include "executor/spi.h"
+#include "protocol/command.h"
+#include "utils/guc.h"
+#include "utils/resowner.h"
+
+#define POSITION_QUERY \
+	"WITH log AS NOT MATERIALIZED (" \
+	"  SELECT index, term, kind, encode(sha256(int8send(term) || data), 'hex') AS digest" \
+	"  FROM (TABLE store.raft_log_0 UNION ALL TABLE store.raft_log_1 UNION ALL" \
+	"   TABLE store.raft_log_2 UNION ALL TABLE store.raft_log_3) AS segments)," \
+	" applied AS (SELECT coalesce(greatest((SELECT max(index) FROM store.raft_applied_0)," \
+	"  (SELECT max(index) FROM store.raft_applied_1)), 0) AS index)," \
+	" ends AS (SELECT (SELECT max(index) FROM log) AS last, (SELECT index FROM log" \
+	"  WHERE kind = $2 AND index <= (TABLE applied) ORDER BY index DESC LIMIT 1) AS write)" \
+	" SELECT coalesce((SELECT term FROM log WHERE index = last), base_term)," \
+	" coalesce(last, base_index), (TABLE applied), coalesce(write, base_index)," \
+	" (SELECT digest FROM log WHERE index = write), (SELECT digest FROM log WHERE index = $1)" \
+	" FROM store.raft_state, ends"
+
+static char *
+column_text(int number, MemoryContext context)
+{
+	char	   *value = SPI_getvalue(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, number);
+
+	return value != NULL ? MemoryContextStrdup(context, value) : NULL;
+}
+
+static uint64
+column_number(int number)
+{
+	return strtou64(column_text(number, CurrentMemoryContext), NULL, 10);
+}
+
+/* The caller's rollback restores the role and the settings. */
+static void
+query_position(uint64 asked_index, LogPosition *position, MemoryContext context)
+{
+	Oid			types[] = {INT8OID, INT4OID};
+	Datum		values[] = {Int64GetDatum((int64) asked_index), Int32GetDatum(ENTRY_COMMAND)};
+	int			level = api_open_queries();
+	OwnerScope	scope;
+
+	(void) api_limit_locks();
+	(void) set_config_option("search_path", "pg_catalog, pg_temp", PGC_USERSET, PGC_S_SESSION,
+							 GUC_ACTION_SAVE, true, 0, false);
+	owner_enter(&scope);
+	if (SPI_execute_with_args(POSITION_QUERY, lengthof(types), types, values, NULL, false, 0) !=
+		SPI_OK_SELECT || SPI_processed != 1)
+		elog(ERROR, "could not read the position of the Raft log");
+	position->last_term = column_number(1);
+	position->last_index = column_number(2);
+	position->applied_index = column_number(3);
+	position->write_index = column_number(4);
+	position->write_digest = column_text(5, context);
+	position->asked_digest = column_text(6, context);
+	api_close_queries(level);
+}
+
+bool
+log_position_read(uint64 asked_index, LogPosition *position)
+{
+	MemoryContext context = CurrentMemoryContext;
+	ResourceOwner owner = CurrentResourceOwner;
+	ErrorData  *volatile error = NULL;
+
+	BeginInternalSubTransaction(NULL);
+	PG_TRY();
+	{
+		query_position(asked_index, position, context);
+	}
+	PG_CATCH();
+	{
+		error = take_error(context);
+	}
+	PG_END_TRY();
+	RollbackAndReleaseCurrentSubTransaction();
+	MemoryContextSwitchTo(context);
+	CurrentResourceOwner = owner;
+	if (error != NULL && error->sqlerrcode == ERRCODE_QUERY_CANCELED)
+		ReThrowError(error);
+	return error == NULL;
+}
+
+static bool
+has_other_entry(const LogPosition *log, const LogPosition *other)
+{
+	return log->asked_digest != NULL && other->write_digest != NULL &&
+		strcmp(log->asked_digest, other->write_digest) != 0;
+}
+
+bool
+log_position_lacks_write(const LogPosition *log, const LogPosition *other)
+{
+	return log->last_index < other->write_index || has_other_entry(log, other);
+}
+
+/* An entry that is not applied may still be replaced, so it proves nothing by itself. */
+bool
+log_position_has_forked(const LogPosition *a, const LogPosition *b)
+{
+	return (has_other_entry(a, b) && a->applied_index >= b->write_index) ||
+		(has_other_entry(b, a) && b->applied_index >= a->write_index);
+}

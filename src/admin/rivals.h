@@ -1,0 +1,27 @@
+/*-------------------------------------------------------------------------
+ *
+ * rivals.h
+ *	  Second clusters, clones and forked logs.
+ *
+ * All functions wait for other servers, and need a transaction.
+ *
+ * Copyright (c) 2026, store contributors
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef STORE_RIVALS_H
+#define STORE_RIVALS_H
+
+#include "common/store.h"
+#include "ipc/node_status.h"
+
+/* Meet the members that are not in good contact, and act on what they are.  False: none. */
+extern bool rivals_check(void);
+
+/* Raise an error if a new cluster on this node would lose writes or retire a working cluster. */
+extern void rivals_check_recovery(void);
+
+/* Raise an error if this node has applied writes that the leader at that address lacks. */
+extern void rivals_check_discarding(const NodeStatus *node, const char *leader);
+
+#endif							/* STORE_RIVALS_H */
