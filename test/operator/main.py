@@ -7,7 +7,6 @@ import multiprocessing
 import os
 import resource
 import shutil
-import signal
 import sys
 import tempfile
 import time
@@ -18,6 +17,7 @@ from multiprocessing.connection import wait
 from multiprocessing.process import BaseProcess
 from pathlib import Path
 
+import processes
 import sequence
 from checks import Violation
 from installation import Installation
@@ -107,7 +107,7 @@ def main() -> int:
     storectl = shutil.which("storectl")
     if storectl is None or os.getuid() == 0:
         sys.exit("this needs an unprivileged user, and storectl's bindir on the PATH")
-    signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))
+    processes.exit_on_interrupt()
     memory = Path("/dev/shm")
     fits = memory.is_dir() and shutil.disk_usage(memory).free > options.jobs * BYTES_PER_JOB
     # Not in TMPDIR, which can be too long for the path of a Unix socket.

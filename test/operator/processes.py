@@ -20,6 +20,22 @@ def adopt_orphans() -> None:
             raise OSError(ctypes.get_errno(), "prctl failed")
 
 
+def ignore_interrupts() -> None:
+    for number in (signal.SIGINT, signal.SIGTERM):
+        signal.signal(number, signal.SIG_IGN)
+
+
+def exit_on_interrupt() -> None:
+    """Only the first signal counts, because a second one would abort the cleanup."""
+
+    def handle(number: int, _frame: object) -> None:
+        ignore_interrupts()
+        raise SystemExit(128 + number)
+
+    for number in (signal.SIGINT, signal.SIGTERM):
+        signal.signal(number, handle)
+
+
 def children(pid: int) -> list[int]:
     found = []
     for path in Path("/proc").glob("[0-9]*/stat"):

@@ -5,7 +5,6 @@ import re
 import signal
 from collections.abc import Callable, Sequence
 from pathlib import Path
-from types import FrameType
 
 import checks
 import disasters
@@ -59,17 +58,14 @@ def check_logs(site: Premises) -> None:
             raise Violation("crash", f"{machine}: {match[0].decode(errors='replace')}")
 
 
-def interrupt(number: int, _frame: FrameType | None) -> None:
-    if number == signal.SIGALRM:
-        raise Violation("progress", f"the sequence takes more than {TIME_LIMIT_SECONDS} s")
-    raise SystemExit(128 + number)
+def time_out(_number: int, _frame: object) -> None:
+    raise Violation("progress", f"the sequence takes more than {TIME_LIMIT_SECONDS} s")
 
 
 def run(seed: int, names: Sequence[str], directory: Path, programs: Installation) -> None:
     """Print a transcript, and raise a Violation for the first rule that is broken."""
     processes.adopt_orphans()
-    for number in (signal.SIGALRM, signal.SIGTERM):
-        signal.signal(number, interrupt)
+    signal.signal(signal.SIGALRM, time_out)
     signal.alarm(TIME_LIMIT_SECONDS)
     site = Premises(directory, programs)
     try:
@@ -88,8 +84,7 @@ def run(seed: int, names: Sequence[str], directory: Path, programs: Installation
         raise
     finally:
         signal.alarm(0)
-        for number in (signal.SIGINT, signal.SIGTERM):
-            signal.signal(number, signal.SIG_IGN)
+        processes.ignore_interrupts()
         site.workload.stop()
         processes.end_descendants()
     check_logs(site)
