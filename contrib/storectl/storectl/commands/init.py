@@ -100,7 +100,7 @@ def pending_restart(server: Server) -> str | None:
 
 def confirm_restart(server: Server, files: dict[Path, bytes], options: Namespace) -> None:
     """Predict the restart, because a refused one must leave the files as they are."""
-    path = server.directory / configuration.SETTINGS_FILE
+    path = next(each for each in files if each.name == configuration.SETTINGS_FILE)
     before = configuration.read_settings(path)
     with NamedTemporaryFile() as planned:
         planned.write(files[path])
