@@ -38,8 +38,8 @@ class Dialect:
             return None
         if self.major >= MEMBERSHIP_OPTIONS_SINCE:
             return row
-        # Without the option, the member would inherit privileges that were withheld.
-        if "INHERIT false" in match[3]:
+        # Without these options, the member would get access that was withheld.
+        if "INHERIT false" in match[3] or "SET false" in match[3]:
             return None
         return row | {"statement": match[1] + (" WITH ADMIN OPTION" if "ADMIN" in match[3] else "")}
 
