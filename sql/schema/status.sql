@@ -40,7 +40,7 @@ COMMENT ON COLUMN store.status.first_index IS 'first entry in the Raft log';
 COMMENT ON COLUMN store.status.last_index IS 'last entry flushed on this node';
 COMMENT ON COLUMN store.status.commit_index IS 'last entry known to be committed';
 COMMENT ON COLUMN store.status.applied_index IS 'last entry applied to the tables';
-COMMENT ON COLUMN store.status.compacted_revision IS 'oldest readable revision';
+COMMENT ON COLUMN store.status.compacted_revision IS 'oldest revision from which a watch resumes';
 COMMENT ON COLUMN store.status.backlog IS 'committed and not applied, in entries';
 COMMENT ON COLUMN store.status.problem IS 'what is wrong, in words; null if nothing is';
 COMMENT ON COLUMN store.status.notified_index IS 'last change published to listeners';

@@ -226,6 +226,8 @@ my @calls = (
 	q{SELECT store.snapshot(), store_internal.etcd_snapshot('postgres')},
 	q{SELECT store.snapshot_with_history()},
 	'SELECT store.check_members(), store.export_access(), store_internal.raft_probe()',
+	q{SELECT store_internal.raft_meet(gen_random_uuid(), 'other', '', '', 0)},
+	"SELECT store_internal.raft_meet('$id', 'other', '', '', 2)",
 	q{SELECT store.field('{}', '{a}'), store.field_index_ddl('Pod', '{a}')},
 	'TABLE store.certificates; TABLE store.member_config',
 	q{TABLE store.mirrors; SELECT store_internal.sees_prefix('/')},
@@ -274,8 +276,8 @@ ok( $node->poll_query_until('postgres', q{SELECT string_agg(proname, ' ' ORDER B
 		FROM pg_proc p
 		WHERE pronamespace::regnamespace::text ~ '^store' AND prorettype <> 'trigger'::regtype
 			AND pg_stat_get_function_calls(oid) IS NULL},
-		'join keep_identity patch raft_admit raft_evict raft_pledge raft_receive raft_stream'
-		  . ' recover_without_quorum rejoin restore_as_new_cluster'),
+		'detach join keep_identity patch raft_admit raft_evict raft_pledge raft_receive raft_stream'
+		  . ' recover_without_quorum rejoin restore_as_new_cluster restore_as_new_cluster'),
 	'all were called but those that need another member');
 
 done_testing();

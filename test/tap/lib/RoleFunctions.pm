@@ -30,6 +30,7 @@ my %FUNCTIONS = (
 	field => [ 'read', q{'{}', '{a}'} ],
 	field_index_ddl => [ 'grants', q{'Pod', '{a}'}, 'partly' ],
 	restore_as_new_cluster => [ 'superuser', '' ],
+	detach => [ 'superuser', 'gen_random_uuid()' ],
 	recover_without_quorum => [ 'superuser', 'gen_random_uuid()' ],
 	(map { $_ => [ 'superuser', q{'role0'} ] } qw(grant_read grant_write grant_admin
 		grant_peer revoke_read revoke_write)),
@@ -42,6 +43,7 @@ my %FUNCTIONS = (
 	raft_receive => [ 'peer', q{'noise'} ],
 	raft_admit => [ 'peer', q{'a', 'host=127.0.0.1 port=1', 'b', 0} ],
 	raft_probe => [ 'peer', '' ],
+	raft_meet => [ 'peer', q{gen_random_uuid(), 'a', '', '', 0} ],
 	raft_pledge => [ 'peer', q{'a', gen_random_uuid(), gen_random_uuid(), ''} ],
 	raft_evict => [ 'peer', q{gen_random_uuid(), 'a', 'b', 'c'} ],
 	raft_steer => [ 'peer', q{'look', 'nobody'} ],
