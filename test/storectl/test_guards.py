@@ -190,9 +190,13 @@ class Guards(unittest.TestCase):
             self.assertEqual({path.name for path in Path(directory).iterdir()}, names)
 
     def test_member_of_another_cluster_is_not_reported_ready(self):
-        own, donor = (Mock(**{"status.return_value": {"cluster_id": n}}) for n in (1, 2))
+        own, donor = (
+            Mock(**{"status.return_value": {"cluster_id": its}, "cluster_id.return_value": its})
+            for its in (f"{digit * 8}-0000-4000-8000-000000000000" for digit in "12")
+        )
+        bundle = Mock(cluster_id=None)
         with self.assertRaisesRegex(CommandError, "another store"):
-            Enrollment.check_same_cluster(Mock(session=own, donor=donor))
+            Enrollment.check_same_cluster(Mock(session=own, donor=donor, bundle=bundle))
 
 
 if __name__ == "__main__":
