@@ -17,8 +17,22 @@ COMMENT ON COLUMN store.certificates.not_after IS 'expiry time of the certificat
 -- Grants are derived from the policies, because store.revoke_*() leaves privileges behind.
 -- The name of a policy made by store.grant_*() is a hash of its condition.  Roles that are
 -- bound to one member differ by design, and superusers need no grants.
+--
+-- Two things that PostgreSQL 15 cannot hold give no access by themselves, and are left out so
+-- that members of different major versions can agree: newer predefined roles (but not their
+-- members), and memberships whose options withhold the privileges of the role.
 CREATE OR REPLACE VIEW store.member_config (kind, name, value) AS
-	WITH RECURSIVE policy AS (
+	WITH RECURSIVE newer_role AS (
+		SELECT oid FROM pg_authid
+		WHERE rolname ^@ 'pg_' AND rolname NOT IN ('pg_checkpoint', 'pg_database_owner',
+			'pg_execute_server_program', 'pg_monitor', 'pg_read_all_data', 'pg_read_all_settings',
+			'pg_read_all_stats', 'pg_read_server_files', 'pg_signal_backend',
+			'pg_stat_scan_tables', 'pg_write_all_data', 'pg_write_server_files')
+	), membership AS (
+		SELECT roleid, member FROM pg_auth_members AS m JOIN pg_authid AS r ON r.oid = member
+		WHERE NOT (to_jsonb(m) @> '{"inherit_option": false}'
+			AND (rolinherit OR to_jsonb(m) @> '{"set_option": false}'))
+	), policy AS (
 		SELECT polname, polrelid, polroles, polqual, relname, relnamespace
 		FROM pg_policy JOIN pg_class AS c ON c.oid = polrelid
 			JOIN pg_namespace AS n ON n.oid = relnamespace
@@ -27,7 +41,7 @@ CREATE OR REPLACE VIEW store.member_config (kind, name, value) AS
 		SELECT unnest(polroles), polrelid, polname FROM policy
 		WHERE NOT (relname = 'raft_state' AND polname ^@ 'member_')
 		UNION
-		SELECT member, relation, policy FROM granted JOIN pg_auth_members ON roleid = role
+		SELECT member, relation, policy FROM granted JOIN membership ON roleid = role
 	), access (kind, role, value) AS (
 		SELECT CASE WHEN relname = 'raft_state' THEN 'role'
 				WHEN relname = 'keys' AND has_function_privilege(role, (SELECT min(p.oid)
@@ -51,11 +65,11 @@ CREATE OR REPLACE VIEW store.member_config (kind, name, value) AS
 			('role', 'CONNECTION LIMIT ' || rolconnlimit, rolconnlimit >= 0),
 			('role', to_char(rolvaliduntil AT TIME ZONE 'UTC', '"VALID UNTIL" YYYY-MM-DD'),
 				isfinite(rolvaliduntil))) AS item (kind, value, applies)
-	WHERE applies AND NOT rolsuper
+	WHERE applies AND NOT rolsuper AND role NOT IN (TABLE newer_role)
 	UNION
 	SELECT 'policy', format('%s on store.%s', polname, relname) COLLATE "default",
 		coalesce(pg_get_expr(polqual, polrelid), '') COLLATE "default"
-	FROM policy WHERE polname !~ '^[a-z]+_[0-9a-f]{16}$'
+	FROM policy WHERE polname !~ '^[a-z]+_[0-9a-f]{16}$' AND NOT polroles <@ ARRAY(TABLE newer_role)
 	UNION
 	SELECT 'setting', name, translate(reset_val, ' ', '') || coalesce(unit, '') FROM pg_settings
 	WHERE name IN ('store.election_timeout', 'store.etcd_anonymous_role',
