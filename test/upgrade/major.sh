@@ -70,6 +70,16 @@ expect_ok()
 	wait_until 90 is_ok || die "$(cat status.txt)"
 }
 
+expect_agreement()
+{
+	local findings
+
+	[[ $(storectl member sync --from "$1") == *"already agree"* ]] || die "roles differ from $1"
+	findings=$(sql "$1" 'SELECT * FROM store.check_members()')
+	[ -z "$findings" ] || die "$findings"
+	expect_ok
+}
+
 write()
 {
 	local n member key
@@ -83,7 +93,7 @@ write()
 				say "sql-$key" >>acknowledged
 			fi
 			if curl -sf -m 10 --noproxy '*' --cacert certs/ca.crt --cert certs/admin/client.crt \
-				--key certs/admin/client.key "https://127.0.0.1:$((port[$member] + 1))/v3/kv/put" \
+				--key certs/admin/client.key "https://127.0.0.1:$((port[$member] + 100))/v3/kv/put" \
 				-d "{\"key\": \"$(printf %s "etcd-$key" | base64)\"}"; then
 				say "etcd-$key" >>acknowledged
 			fi
@@ -96,7 +106,8 @@ history_of()
 	sql "$1" "SELECT e::text FROM store.events AS e WHERE name = 'early' ORDER BY 1"
 }
 
-storectl certs a=127.0.0.1:5432:5433 b=127.0.0.1:5442:5443 c=127.0.0.1:5452:5453
+# pg_upgradecluster borrows the first free port after 5432, so that must be no etcd port.
+storectl certs a=127.0.0.1:5432:5532 b=127.0.0.1:5442:5542 c=127.0.0.1:5452:5552
 storectl init certs/a --bindir /usr/lib/postgresql/15/bin
 storectl init certs/b --bindir /usr/lib/postgresql/15/bin
 storectl init certs/c -D data15
@@ -114,14 +125,20 @@ expect_ok
 
 # Roles are copied between the versions in both directions.
 sql a "CREATE ROLE readers; CREATE ROLE app; SELECT store.grant_read('readers');
-	GRANT ALL ON store.resources TO readers; GRANT readers TO app WITH SET FALSE;
-	GRANT USAGE ON SCHEMA store TO pg_maintain; ALTER ROLE app SET transaction_timeout = '1h'"
+	GRANT ALL ON store.resources TO readers; GRANT readers TO app;
+	ALTER ROLE app SET transaction_timeout = '1h'"
 storectl member sync --from a --yes
-for member in a b; do
-	[[ $(storectl member sync --from $member) == *"already agree"* ]] ||
-		die "roles differ from $member"
-done
-expect_ok
+expect_agreement a
+expect_agreement b
+
+# PostgreSQL 15 cannot hold these.  None gives access that the role lacks there.
+sql a "CREATE ROLE writers; SELECT store.grant_write('writers');
+	GRANT writers TO app WITH INHERIT FALSE; CREATE ROLE job; SELECT store.grant_read('job');
+	GRANT readers TO job WITH SET FALSE; SELECT store.grant_read('pg_maintain')"
+storectl member sync --from a --yes
+[ "$(sql b "SELECT pg_has_role('app', 'writers', 'MEMBER'),
+	pg_has_role('job', 'readers', 'MEMBER')")" = 'f|f' ] || die "a membership was widened"
+expect_agreement a
 
 eval "$(documented 'Debian clusters' | sed 's/ store$/ store5442/; s|certs/a|certs/b|')"
 expect_ok
