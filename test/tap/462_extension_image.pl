@@ -32,7 +32,7 @@ sub choice
 
 	system_or_bail(@wrapper, qw(pg_ctl start -D), $node->data_dir, '-l', $node->logfile);
 	$node->_update_pid(1);
-	$node->wait_for_log(qr/program of the image|$REFUSAL/, $offset);
+	$node->wait_for_log(qr/program of the image|store-etcd has ended|$REFUSAL/, $offset);
 	$node->stop;
 	return slurp_file($node->logfile, $offset);
 }
