@@ -257,6 +257,25 @@ check_address(const NodeStatus *node, const char *recorded)
 	return true;
 }
 
+static void
+retire(const NodeStatus *node, const Meeting *other)
+{
+	recover_stop(RECOVER_DETACH, &node->cluster_id,
+				 psprintf("its cluster was replaced by the recovered cluster %s on \"%s\"",
+						  cluster_id_text(&other->cluster_id), other->member->name));
+}
+
+/* A member that has not been called sends no message that its successor could refuse. */
+static bool
+stop_for_successor(const NodeStatus *node, const Meeting *other)
+{
+	if (!takes_part(node) || !other->takes_part ||
+		!cluster_id_succeeds(&other->cluster_id, &node->cluster_id))
+		return false;
+	retire(node, other);
+	return true;
+}
+
 static bool
 must_yield_to_sibling(const NodeStatus *node, const Meeting *other, uint32 n_declared)
 {
@@ -289,9 +308,7 @@ check_siblings(NodeStatus *node)
 		other = meet(node, member, false);
 		if (!must_yield_to_sibling(node, &other, declared->n_members))
 			continue;
-		recover_stop(RECOVER_DETACH, &node->cluster_id,
-					 psprintf("its cluster was replaced by cluster %s, which was recovered separately on \"%s\"",
-							  cluster_id_text(&other.cluster_id), member->name));
+		retire(node, &other);
 		break;
 	}
 	return true;
@@ -327,6 +344,8 @@ rivals_check(void)
 			continue;
 		has_met = true;
 		other = meet(node, &member->member, true);
+		if (stop_for_successor(node, &other))
+			return true;
 		if (other.is_compared && log_position_has_forked(&other.ours, &other.theirs))
 			appendStringInfo(&forked, "%s\"%s\"", forked.len > 0 ? ", " : "", member->member.name);
 		if ((other.is_too_old || (is_same_cluster(node, &other) && other.takes_part)) &&

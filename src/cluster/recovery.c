@@ -430,6 +430,15 @@ recovery_shut_out(uint64 by)
 }
 
 void
+recovery_stop_forked(uint64 leader)
+{
+	save_reason("noting that the log has forked",
+				psprintf("its Raft log has forked from that of the leader \"%s\"",
+						 configuration_name(leader)));
+	proc_exit(1);
+}
+
+void
 recovery_note_removal(void)
 {
 	save_reason("noting that this member was removed", REMOVED_MARK);

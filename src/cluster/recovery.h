@@ -49,6 +49,9 @@ pg_noreturn extern void recovery_run_detached(const char *reason, const char *da
  */
 pg_noreturn extern void recovery_shut_out(uint64 by);
 
+/* Do the same, because that leader contradicts an entry that is committed here. */
+pg_noreturn extern void recovery_stop_forked(uint64 leader);
+
 /*
  * Note durably that this node was removed: the others may not be there at its
  * next start to tell.

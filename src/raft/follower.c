@@ -152,6 +152,16 @@ take_entries(struct raft *node, const struct raft_event *event,
 	return RAFT_OK;
 }
 
+/* A majority has forgotten a commit, as when its disks were restored. */
+static enum raft_status
+forked(struct raft_update *update, const char *rule, uint64_t expected, uint64_t found)
+{
+	enum raft_status status = raft_broken(update, rule, expected, found);
+
+	update->violation.is_fork = true;
+	return status;
+}
+
 /* Take an APPEND; Paper 5.3, Figure 2: AppendEntries. */
 enum raft_status
 raft_on_append(struct raft *node, const struct raft_event *event,
@@ -169,15 +179,13 @@ raft_on_append(struct raft *node, const struct raft_event *event,
 	if (message->prev_index <= node->commit_index)
 	{
 		if (known && !agrees)
-			return raft_broken(update, "committed entries agree",
-							   raft_log_term_at(&node->log, message->prev_index),
-							   message->prev_term);
+			return forked(update, "committed entries agree",
+						  raft_log_term_at(&node->log, message->prev_index), message->prev_term);
 		agrees = true;
 	}
 	first = raft_log_first_difference(&node->log, message);
 	if (agrees && first <= end && first <= node->commit_index)
-		return raft_broken(update, "committed entries stay",
-						   node->commit_index, first);
+		return forked(update, "committed entries stay", node->commit_index, first);
 
 	/* Paper 5.3, Leader Append-Only: nor does it contradict itself. */
 	if (agrees && first <= end && first <= node->matched_index)

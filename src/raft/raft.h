@@ -337,6 +337,7 @@ struct raft_violation
 	const char *rule;			/* static text */
 	uint64_t	expected;
 	uint64_t	found;
+	bool		is_fork;		/* the leader contradicts a committed entry */
 };
 
 /* What to do now.  Filled by raft_step(); valid until the next step. */

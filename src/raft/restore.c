@@ -32,7 +32,7 @@ static bool
 violated(struct raft_violation *violation, const char *rule,
 		 uint64_t expected, uint64_t found)
 {
-	*violation = (struct raft_violation) {rule, expected, found};
+	*violation = (struct raft_violation) {.rule = rule, .expected = expected, .found = found};
 	return false;
 }
 
@@ -134,7 +134,7 @@ raft_init(struct raft *node, const struct raft_restored *restored,
 
 	if (violation == NULL)
 		violation = &ignored;
-	*violation = (struct raft_violation) {NULL, 0, 0};
+	*violation = (struct raft_violation) {0};
 
 	if (!options_are_sane(options))
 	{

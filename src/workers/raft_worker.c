@@ -137,6 +137,8 @@ step(const LogEntry *entries)
 	enum raft_status status = raft_step(&worker.node, &worker.event, update);
 
 	event_recorder_step(&worker.event, update);
+	if (status == RAFT_BROKEN && update->violation.is_fork)
+		recovery_stop_forked(worker.event.u.received.message.from);
 	if (status == RAFT_BROKEN)
 		ereport(FATAL,
 				(errcode(ERRCODE_INTERNAL_ERROR),

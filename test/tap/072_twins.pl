@@ -72,6 +72,15 @@ sub start_twin
 	return $twin;
 }
 
+sub await_clone
+{
+	my ($twin, $name) = @_;
+
+	ok($twin->poll_query_until('postgres', q{SELECT problem ~ 'it is a clone' FROM store.status}),
+		"$name: the copy finds the original and detaches");
+	return;
+}
+
 #
 # Two nodes with one identity at once: an operator says of a second copy that it
 # is the member, while the member runs, and has gone on since.
@@ -85,7 +94,7 @@ sub start_twin
 	goes_on($victim, 'older twin');
 
 	$twin->safe_psql('postgres', 'SELECT store.keep_identity()');
-	is_detached($twin, qr/lost data/, 'older twin: the operator was wrong');
+	await_clone($twin, 'older twin: the operator was wrong');
 	goes_on($victim, 'older twin: the member');
 	$twin->stop;
 	all_is_there('older twin');
@@ -95,24 +104,19 @@ sub start_twin
 # The same, and the copy has all that the member has.
 #
 {
-	my ($victim, $leader, $other, $twin);
+	my ($victim, $twin);
 
 	$cluster->set_election_timeout('10s');
-	($victim, $leader, $other) = cast();
+	($victim) = cast();
 	$twin = start_twin($victim, 'twin');
 	is_detached($twin, qr/copied or restored/, 'twin');
 	goes_on($victim, 'twin');
 
-	# so often it says that it is there
-	$cluster->set_election_timeout('1s', $twin);
 	$twin->safe_psql('postgres', 'SELECT store.keep_identity()');
-	is_detached($victim, qr/a later start of it is known/, 'twin: the member is stopped');
+	await_clone($twin, 'twin');
 	$cluster->set_election_timeout('1s');
-	$leader->poll_query_until('postgres', 'SELECT store.barrier() > 0');
-	write_some($leader);
+	write_some($victim);
 	$twin->stop;
-	no_leader_without($leader, $other, 'twin: the member');
-	$victim->stop;
 	all_is_there('twin');
 }
 

@@ -269,6 +269,10 @@ class Diagnosis:
                     f' "{name}" has. To compare the two first: {self.commands.here("recover")}'
                 )
                 yield Finding(name, "second cluster", message, self.admission(place), None, advice)
+            elif node.facts["state"] == "starting":
+                # It has not been compared with the others, and may hold writes that they lack.
+                advice = "If this lasts, see its server log."
+                yield Finding(name, "missing voter", f'"{name}" is starting', advice=advice)
             else:
                 advice = "This discards its data." if other else "It may still join by itself."
                 if member is None:

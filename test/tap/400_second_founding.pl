@@ -1,0 +1,101 @@
+# A wiped node whose list names only itself does not leave two clusters serving, and members of
+# another cluster cannot stop one that is established.
+
+use strict;
+use warnings;
+
+use FindBin;
+use lib "$FindBin::RealBin/lib";
+
+use DeclaredCluster;
+use PostgreSQL::Test::Utils;
+use Test::More;
+
+my $cluster = DeclaredCluster->new;
+my ($first, @others) = $cluster->nodes;
+
+sub put
+{
+	my ($node, $name) = @_;
+
+	return StoreCluster::poll("a write on " . $node->name,
+		sub { !$node->psql('postgres', 'SELECT store.put(' . StoreCluster::configmap($name, 1) . ')') });
+}
+
+sub names
+{
+	my ($node) = @_;
+
+	return $node->safe_psql('postgres',
+		q{SELECT string_agg(name, ' ' ORDER BY name) FROM store.resources});
+}
+
+# Returns the position in the log of the server.
+sub start_wiped
+{
+	$cluster->wipe($first);
+	my $offset = -s $first->logfile;
+
+	$first->append_conf('postgresql.conf',
+		"store.initial_cluster = 'a=127.0.0.1:@{[ $first->port ]}'");
+	$first->start;
+	return $offset;
+}
+
+# What a member of a cluster with a leader says when it finds another one at a member's address.
+sub claim
+{
+	my ($node) = @_;
+
+	$node->safe_psql('postgres', <<'SQL');
+SET ROLE peer;
+SELECT FROM store_internal.raft_meet(gen_random_uuid(), 'x', 'host=127.0.0.1 port=1', 'y', 0);
+SQL
+	return;
+}
+
+$_->start for $cluster->nodes;
+put($_, 'before') for $cluster->nodes;
+my $cluster_id = $cluster->status($first, 'cluster_id');
+
+claim($first);
+is($cluster->status($first, q{state <> 'detached'}), 't', 'a cluster of three does not yield');
+
+$others[1]->stop;
+my $offset = start_wiped();
+$cluster->await_problem($first, qr/members of an existing one call node "a"/);
+is($cluster->status($first, 'state'), 'unjoined', 'a node that one member calls founds nothing');
+$others[1]->start;
+put($first, 'rejoined');
+is($cluster->status($first, 'cluster_id'), $cluster_id, 'it joins when the callers have a leader');
+is(names($first), 'before rejoined', 'and has their data');
+unlike(slurp_file($first->logfile, $offset), qr/founded cluster/, 'it never founded a cluster');
+
+$_->stop for @others;
+start_wiped();
+put($first, 'alone');
+$others[0]->start;
+ok( $others[0]->poll_query_until('postgres',
+		q{SELECT connected FROM store.members WHERE name = 'a'}),
+	'a stray member reaches a cluster that was founded meanwhile');
+put($first, 'beside');
+$others[1]->start;
+$cluster->await_problem($first, qr/detached: it founded a second cluster/);
+is(names($first), 'alone beside', 'that stops for a majority, and keeps its data');
+put($others[0], 'after');
+
+$_->stop for @others;
+StoreCluster::poll('a recovery',
+	sub { !$first->psql('postgres', 'SELECT store.restore_as_new_cluster()') });
+put($first, 'restored');
+claim($first);
+is($cluster->status($first, 'state'), 'leader', 'a restored cluster does not yield');
+
+$offset = start_wiped();
+$first->poll_query_until('postgres', 'SELECT store.barrier() > 0');
+$_->start for @others;
+ok( $first->poll_query_until('postgres',
+		"SELECT cluster_id = '$cluster_id' AND state = 'follower' FROM store.status"),
+	'a second cluster without data gives way, and its node joins');
+
+done_testing();
