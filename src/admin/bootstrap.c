@@ -58,6 +58,7 @@
 #include "api/api.h"
 #include "api/row_builder.h"
 #include "catalog/pg_extension.h"
+#include "cluster/standing.h"
 #include "common/clock.h"
 #include "common/compat.h"
 #include "common/initial_cluster.h"
@@ -313,7 +314,7 @@ store_raft_pledge(PG_FUNCTION_ARGS)
 				 errmsg("the node listed as \"%s\" in store.initial_cluster is named \"%s\"",
 						name, settings_node_name()),
 				 errhint("Correct store.node_name or store.initial_cluster.")));
-	if (callers_called_recently())
+	if (standing_published() == STANDING_UNJOINED && callers_called_recently())
 		bootstrap_refuse_founding();
 	request.node_id = self->id;
 	join_adopt(request, membership);

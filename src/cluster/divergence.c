@@ -264,7 +264,12 @@ divergence_received(const Message *message, uint64 leader)
 		return;
 	mine = heard_from(round, this_node.id);
 	if (note_value(round, from, message->digest))
+	{
+		/* It may have been down when we told ours, and an idle cluster has no further round. */
+		if (mine != NULL && mine->chain != message->digest)
+			tell(from, round->index, mine->chain);
 		compare_round(round);
+	}
 	else if (mine != NULL && from == leader)
 		tell(from, round->index, mine->chain);
 }

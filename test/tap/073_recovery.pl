@@ -136,18 +136,11 @@ $cluster->restart_killed($one);
 $cluster->restart_killed($two);
 for my $node ($one, $two)
 {
-	$node->poll_query_until('postgres', 'SELECT store.barrier() > 0');
-	is($cluster->status($node, 'cluster_id'),
-		$old_id, $node->name . ' comes back to the old cluster');
+	ok( $node->poll_query_until('postgres',
+			"SELECT problem ~ 'replaced by the recovered cluster $new_id' FROM store.status"),
+		$node->name . ' comes back, and is retired');
+	is($cluster->status($node, 'cluster_id'), $old_id, 'with the data of the old cluster');
 }
-ok( StoreCluster::poll(
-		'the survivor to refuse them',
-		sub {
-			my ($leader) = grep { $cluster->status($_, 'state') eq 'leader' } $one, $two;
-			return $leader && $leader->safe_psql('postgres',
-				q{SELECT last_error ~ 'not member' FROM store.members WHERE name = 'node3'}) eq 't';
-		}),
-	'and their leader is refused by the survivor');
 is($three->safe_psql('postgres', 'SELECT string_agg(name, $$ $$) FROM store.members'),
 	'node3', 'the survivor has no other member');
 is(value($three, 'after'), '1', 'and its state is its own');

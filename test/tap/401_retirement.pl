@@ -91,22 +91,31 @@ ok(put($two, 'resumed'), 'keep_identity() undoes detach()');
 # Two disks go back, and their members write another history while the third is down.
 sub fork_history
 {
-	my ($name) = @_;
+	my ($name, $in_later_term) = @_;
 
 	$_->stop for $one, $two;
 	copy_folder($_->data_dir, $_->basedir . "/$name") for $one, $two;
 	$_->start for $one, $two;
 	put($three, "$name-on-c");
+	my $term = $cluster->status($three, 'term');
+
 	$_->stop for $three, $one, $two;
 	go_back_in_place($_->basedir . "/$name", $_) for $one, $two;
 	$_->start for $one, $two;
+	while ($in_later_term
+		&& succeed($one, 'SELECT store.barrier()')
+		&& $cluster->status($one, 'term') <= $term)
+	{
+		$_->stop for $one, $two;
+		$_->start for $one, $two;
+	}
 	put($_, "$name-on-" . $_->name) for $one, $two;
 	return;
 }
 
 # After more writes and a restart, the third cannot tell from their messages that they went back.
 {
-	fork_history('unseen');
+	fork_history('unseen', 'in a later term');
 	put($one, "more-$_") for 1 .. 5;
 	$_->restart for $one, $two;
 	put($one, 'restarted');
