@@ -226,7 +226,7 @@ my @calls = (
 	q{SELECT store.snapshot(), store_internal.etcd_snapshot('postgres')},
 	q{SELECT store.snapshot_with_history()},
 	'SELECT store.check_members(), store.export_access(), store_internal.raft_probe()',
-	q{SELECT store_internal.raft_meet(gen_random_uuid(), 'other', '', '', 0)},
+	q{SELECT store_internal.raft_meet('00000000-0000-0000-0000-000000000001', 'other', '', '', 0)},
 	"SELECT store_internal.raft_meet('$id', 'other', '', '', 2)",
 	q{SELECT store.field('{}', '{a}'), store.field_index_ddl('Pod', '{a}')},
 	'TABLE store.certificates; TABLE store.member_config',

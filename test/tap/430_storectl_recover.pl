@@ -62,6 +62,8 @@ my $changes = sql('a', $CHANGES);
 like($changes, qr/first.*second/s, 'there is history to keep');
 my $original = cluster_of('a');
 crash('b');
+StoreCluster::poll('a notices the loss of quorum',
+	sub { sql('a', 'SELECT leader IS NULL FROM store.status') eq 't' });
 
 my $out = refuses(sub { cluster_of('a') }, [@recover], 5, qr/not confirmed/, 'no confirmation');
 like($out, qr/Writes known only to b, c are lost/, 'the unreachable members are named');
