@@ -100,7 +100,7 @@ typedef enum RecoverVerb
 
 /* Reasons that store.keep_identity() overrules.  They are stored: do not reword. */
 #define DETACHED_BY_OPERATOR	"an administrator has detached it"
-#define DETACHED_AS_CLONE		"it is a clone: its original is running at the address of the member"
+#define DETACHED_AS_CLONE		"it is a clone: its original runs at the address of the member"
 
 typedef struct RecoverRequest
 {

@@ -22,7 +22,7 @@ enum raft_status
 raft_broken(struct raft_update *update, const char *rule,
 			uint64_t expected, uint64_t found)
 {
-	update->violation = (struct raft_violation) {.rule = rule, .expected = expected, .found = found};
+	update->violation = (struct raft_violation) {rule, expected, found, false};
 	return RAFT_BROKEN;
 }
 

@@ -32,7 +32,7 @@ static bool
 violated(struct raft_violation *violation, const char *rule,
 		 uint64_t expected, uint64_t found)
 {
-	*violation = (struct raft_violation) {.rule = rule, .expected = expected, .found = found};
+	*violation = (struct raft_violation) {rule, expected, found, false};
 	return false;
 }
 

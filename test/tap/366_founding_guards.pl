@@ -77,12 +77,18 @@ my @pledge = ($one, membership => $both);
 sql($one, q{CREATE ROLE stranger; GRANT USAGE ON SCHEMA store, store_internal TO stranger;
 	GRANT EXECUTE ON FUNCTION store_internal.raft_pledge TO stranger});
 refuses_pledge('only a peer gets a pledge', qr/\A42501/x, @pledge, role => 'stranger');
+StoreCluster::poll('a call', sub { pledge(@pledge, token => '1' x 32) =~ /call\ node/x });
+refuses_pledge('a node that is called does not pledge', qr/call\ node/x, @pledge);
+disconnect($two);
+$two->stop;
+StoreCluster::poll('silence', sub { pledge(@pledge, token => '1' x 32) !~ /call\ node/x });
 refuses_pledge('a pledge needs the current token',
 	qr/changed\ concurrently/x, @pledge, token => '1' x 32);
 refuses_pledge('a pledge needs the same list', qr/differs/x, $one, membership => $alone);
 refuses_pledge('a node pledges only for itself', qr/is\ named/x, @pledge, name => 'two');
 is(pledge(@pledge), '', 'a correct pledge succeeds');
 
+$two->start;
 configure($two, 'store.initial_cluster', '');
 sql($two, $RECREATE);
 like(outcome($two, $GET), qr/\ARS503.*not\ joined/x, 'a former member serves no empty store');

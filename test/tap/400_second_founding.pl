@@ -17,9 +17,9 @@ my ($first, @others) = $cluster->nodes;
 sub put
 {
 	my ($node, $name) = @_;
+	my $query = 'SELECT store.put(' . StoreCluster::configmap($name, 1) . ')';
 
-	return StoreCluster::poll("a write on " . $node->name,
-		sub { !$node->psql('postgres', 'SELECT store.put(' . StoreCluster::configmap($name, 1) . ')') });
+	return StoreCluster::poll('a write', sub { !$node->psql('postgres', $query) });
 }
 
 sub names

@@ -130,7 +130,7 @@ sub fork_history
 	fork_history('fenced');
 	$three->start;
 	reports($_, qr/has forked from that of "/, $_->name . ' reports the fork') for $cluster->nodes;
-	refuses($three, $RECOVER, qr/^55000 .*has writes that this node lacks/s, 'neither side is chosen');
+	refuses($three, $RECOVER, qr/^55000 .*has writes that this node lacks/s, 'no side is chosen');
 	refuses($one, $RESTORE, qr/^55000 .*has writes that this node lacks/s, 'without force');
 
 	$three->safe_psql('postgres', $DETACH);
