@@ -16,7 +16,7 @@ my $REFUSAL = qr/ignoring untrusted program/;
 
 mkdir "$image/$_" or die "could not create $_: $!" for qw(bin lib);
 system_or_bail(qw(install -m 755), Installation::config('pkglibdir') . '/store.so', "$image/lib");
-append_to_file($program, "#!/bin/sh\necho 'program of the image' >&2\nexec sleep 60\n");
+append_to_file($program, "#!/bin/sh\necho 'program of the image' >&2\nexec cat >/dev/null\n");
 $node->init;
 $node->append_conf(
 	'postgresql.conf', qq{
