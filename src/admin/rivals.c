@@ -146,6 +146,8 @@ store_raft_meet(PG_FUNCTION_ARGS)
 	caller = cluster_find(node, 0, name);
 	if (!is_same && claimed[0] != '\0')
 		accept_claim(node, cluster_id, claimed, conninfo);
+	if (is_same && claimed[0] == '\0' && caller != NULL)
+		callers_note_trouble();
 
 	row_put(&row, UUIDPGetDatum(&node->cluster_id), node->unjoined);
 	row_put_bool(&row, node->leader != 0);
@@ -314,11 +316,13 @@ check_siblings(NodeStatus *node)
 	return true;
 }
 
+/* An idle connection between followers stays open when one of them detaches. */
 static bool
 is_in_good_contact(const NodeStatus *node, const MemberStatus *member)
 {
 	return node->leader != 0 && node->problems[PROBLEM_DIVERGENCE][0] == '\0' &&
-		member->connection.connected && member->connection.last_error[0] == '\0';
+		member->connection.connected && member->connection.last_error[0] == '\0' &&
+		!callers_had_trouble();
 }
 
 bool

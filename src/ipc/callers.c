@@ -14,10 +14,12 @@
 
 /* Claims come with the member check, which may first wait for members that are down. */
 #define CLAIM_LIFETIME_MS	30000
+#define TROUBLE_LIFETIME_MS	10000
 
 typedef struct Callers
 {
 	pg_atomic_uint64 called_ms; /* 0: never */
+	pg_atomic_uint64 trouble_ms;	/* 0: never */
 	pg_atomic_uint32 is_confirmed;
 
 	/* Protected by the lock. */
@@ -32,6 +34,7 @@ static void
 init_memory(void)
 {
 	pg_atomic_init_u64(&callers->called_ms, 0);
+	pg_atomic_init_u64(&callers->trouble_ms, 0);
 	pg_atomic_init_u32(&callers->is_confirmed, 0);
 }
 
@@ -73,6 +76,22 @@ bool
 callers_address_is_confirmed(void)
 {
 	return pg_atomic_read_u32(&callers->is_confirmed) != 0;
+}
+
+void
+callers_note_trouble(void)
+{
+	bool		is_new = !callers_had_trouble();
+
+	pg_atomic_write_u64(&callers->trouble_ms, monotonic_ms());
+	if (is_new)
+		pg_atomic_write_u64(&progress->check_due_ms, 0);
+}
+
+bool
+callers_had_trouble(void)
+{
+	return is_within(pg_atomic_read_u64(&callers->trouble_ms), TROUBLE_LIFETIME_MS);
 }
 
 void

@@ -33,6 +33,10 @@ extern bool callers_called_recently(void);
 extern void callers_confirm_address(void);
 extern bool callers_address_is_confirmed(void);
 
+/* A member of this cluster that knows no leader has met this node. */
+extern void callers_note_trouble(void);
+extern bool callers_had_trouble(void);
+
 /* A cluster with a leader, which has a member at that address, counts this node as a member. */
 extern void callers_note_claim(const char *conninfo);
 

@@ -261,6 +261,9 @@ typedef struct SharedProgress
 	/* Is it certain that no key is an object of an API server?  Apply worker. */
 	pg_atomic_uint32 no_key_objects;
 
+	/* how often the configuration was reloaded; launcher.  See worker_check(). */
+	pg_atomic_uint32 reloads;
+
 	/* how far events were published; notify worker */
 	pg_atomic_uint64 notified_index;
 

@@ -38,6 +38,7 @@
 
 static bool is_worker = false;
 static uint64 my_epoch;
+static uint32 my_reloads = 0;
 static Oid	extension = InvalidOid; /* locked by each transaction */
 static bool is_pending = false;	/* a new epoch begins when this transaction commits */
 static MemoryContext outer_context; /* of the caller of worker_begin() */
@@ -103,6 +104,7 @@ worker_connect(WorkerKind kind, const char *synchronous_commit)
 
 	connect_to_database();
 	is_worker = true;
+	my_reloads = DatumGetUInt32(MyBgworkerEntry->bgw_main_arg);
 	apply_session_settings(synchronous_commit);
 	if (!status_register(kind))
 	{
@@ -151,9 +153,14 @@ worker_enter_epoch(void)
 void
 worker_check(void)
 {
+	uint32		reloads = pg_atomic_read_u32(&progress->reloads);
+
 	CHECK_FOR_INTERRUPTS();
-	if (ConfigReloadPending)
+
+	/* PostgreSQL discards a SIGHUP that reaches a worker before it has its handler. */
+	if (ConfigReloadPending || reloads != my_reloads)
 	{
+		my_reloads = reloads;
 		ConfigReloadPending = false;
 		ProcessConfigFile(PGC_SIGHUP);
 	}

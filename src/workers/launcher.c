@@ -126,6 +126,7 @@ start_worker(WorkerEntry *entry)
 	describe_worker(&worker, entry->type, entry->function);
 	worker.bgw_restart_time = BGW_NEVER_RESTART;
 	worker.bgw_notify_pid = MyProcPid;
+	worker.bgw_main_arg = UInt32GetDatum(pg_atomic_read_u32(&progress->reloads));
 	return RegisterDynamicBackgroundWorker(&worker, &entry->handle);
 }
 
@@ -282,6 +283,7 @@ store_launcher_main(Datum arg)
 		{
 			ConfigReloadPending = false;
 			ProcessConfigFile(PGC_SIGHUP);
+			pg_atomic_fetch_add_u32(&progress->reloads, 1);
 			pg_atomic_write_u64(&progress->check_due_ms, 0);
 		}
 

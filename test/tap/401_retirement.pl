@@ -97,6 +97,13 @@ sub fork_history
 	copy_folder($_->data_dir, $_->basedir . "/$name") for $one, $two;
 	$_->start for $one, $two;
 	put($three, "$name-on-c");
+	for my $node ($one, $two)
+	{
+		my $start = $node->safe_psql('postgres', 'SELECT start FROM store.raft_state');
+
+		$three->poll_query_until('postgres',
+			"SELECT true FROM store.raft_starts WHERE start = $start");
+	}
 	my $term = $cluster->status($three, 'term');
 
 	$_->stop for $three, $one, $two;
@@ -129,6 +136,7 @@ sub fork_history
 {
 	fork_history('fenced');
 	$three->start;
+	reports($_, qr/this node is detached/, $_->name . ' is fenced') for $one, $two;
 	reports($_, qr/has forked from that of "/, $_->name . ' reports the fork') for $cluster->nodes;
 	refuses($three, $RECOVER, qr/^55000 .*has writes that this node lacks/s, 'no side is chosen');
 	refuses($one, $RESTORE, qr/^55000 .*has writes that this node lacks/s, 'without force');
