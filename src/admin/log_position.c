@@ -12,6 +12,7 @@
 #include "access/xact.h"
 #include "api/api.h"
 #include "catalog/pg_type.h"
+#include "cluster/recovery.h"
 #include "common/compat.h"
 #include "etcd_api/call.h"
 #include "executor/spi.h"
@@ -26,8 +27,10 @@
 	"   TABLE store.raft_log_2 UNION ALL TABLE store.raft_log_3) AS segments)," \
 	" applied AS (SELECT coalesce(greatest((SELECT max(index) FROM store.raft_applied_0)," \
 	"  (SELECT max(index) FROM store.raft_applied_1)), 0) AS index)," \
+	" own AS (SELECT least((TABLE applied)," \
+	"  substring(shut_out FROM '" START_INDEX_MARK "([0-9]+)')::bigint) FROM store.raft_state)," \
 	" ends AS (SELECT (SELECT max(index) FROM log) AS last, (SELECT index FROM log" \
-	"  WHERE kind = $2 AND index <= (TABLE applied) ORDER BY index DESC LIMIT 1) AS write)" \
+	"  WHERE kind = $2 AND index <= (TABLE own) ORDER BY index DESC LIMIT 1) AS write)" \
 	" SELECT coalesce((SELECT term FROM log WHERE index = last), base_term)," \
 	" coalesce(last, base_index), (TABLE applied), coalesce(write, base_index)," \
 	" (SELECT digest FROM log WHERE index = write), (SELECT digest FROM log WHERE index = $1)" \

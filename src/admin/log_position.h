@@ -4,8 +4,11 @@
  *	  Where a node's log stands, for comparing members whose disks may have been restored.
  *
  * After a restore, two logs can hold different entries at the same index and term,
- * so entries are compared by a digest.  All of this is read from the tables, and
- * works on a detached node.
+ * so entries are compared by a digest.  Raft does not notice such a fork, and appends
+ * the same entries to both logs until the states are found to differ.  The last write
+ * of the member that is then outvoted is the last one from before it started.
+ *
+ * All of this is read from the tables, and works on a detached node.
  *
  * Copyright (c) 2026, store contributors
  *

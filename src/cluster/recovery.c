@@ -457,8 +457,8 @@ recovery_note_divergence(uint64 index)
 
 	if (index != 0)
 		snprintf(reason, sizeof(reason),
-				 DIVERGED_MARK " from that of a majority of the members since index " UINT64_FORMAT " or before",
-				 index);
+				 DIVERGED_MARK " from that of a majority of the members since index " UINT64_FORMAT " or before"
+				 START_INDEX_MARK UINT64_FORMAT, index, this_node.origin.log_end);
 	else if (pg_atomic_read_u32(&progress->lost) == LOST_LOG)
 		strlcpy(reason, DAMAGED_MARK, sizeof(reason));
 	else

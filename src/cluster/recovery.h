@@ -30,6 +30,12 @@
 #include "transport/transport.h"
 
 /*
+ * In the stored reason of a diverged member, this precedes the end of its log when it started.
+ * Later entries came from the others, so a fork is at or before that index.
+ */
+#define START_INDEX_MARK	", and it had started at index "
+
+/*
  * Take the next number for this start, if the stored state is this server's and
  * the others have not shut it out.  In a transaction, of the raft worker.
  * Returns NULL, or why not (palloc'd).

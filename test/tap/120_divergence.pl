@@ -60,7 +60,7 @@ sub verdicts_are
 {
 	my ($node, $expected, $name) = @_;
 	my $found = $node->safe_psql('postgres', q{
-		SELECT member || ': ' || regexp_replace(problem, 'index \\d+', 'index N')
+		SELECT member || ': ' || regexp_replace(problem, 'index \\d+', 'index N', 'g')
 		FROM store.verify() WHERE agrees IS DISTINCT FROM true ORDER BY member});
 
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
@@ -146,7 +146,7 @@ serves_nothing($damaged, 'the damaged member');
 verdicts_are(
 	$leader,
 	"$name: this node is detached: its state differs from that of a majority of the members"
-	  . ' since index N or before',
+	  . ' since index N or before, and it had started at index N',
 	'it is asked for its tables');
 
 # A health check asks the raft worker for a sign of life within two election timeouts.

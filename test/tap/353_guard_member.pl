@@ -76,4 +76,14 @@ ok($spare->poll_query_until('postgres', q{SELECT problem ~ 'was removed' FROM st
 	'the member learns of its removal');
 refuses($both, [ @$add, '-y' ], 1, qr/data of a former member/, 'a former member');
 
+sql($spare, <<'SQL');
+SET allow_system_table_mods = on;
+SET session_replication_role = replica;
+UPDATE store.raft_state SET shut_out = 'its Raft log has forked from that of the leader "node1"';
+SQL
+$spare->restart;
+$spare->poll_query_until('postgres', q{SELECT problem ~ 'forked' FROM store.status});
+refuses($both, member($leader, 'replace', "spare=$address"),
+	5, qr/acknowledged writes that only it has will be lost/, 'one side of a fork');
+
 done_testing();

@@ -121,13 +121,15 @@ sub fork_history
 }
 
 # After more writes and a restart, the third cannot tell from their messages that they went back.
+# If they have reused its terms, its log even seems to match.
+for my $in_later_term (0, 1)
 {
-	fork_history('unseen', 'in a later term');
-	put($one, "more-$_") for 1 .. 5;
+	fork_history("unseen-$in_later_term", $in_later_term);
+	put($one, "more-$in_later_term-$_") for 1 .. 5;
 	$_->restart for $one, $two;
-	put($one, 'restarted');
+	put($one, "restarted-$in_later_term");
 	$three->start;
-	reports($three, qr/this node is detached/, 'the member that contradicts the leader stops');
+	reports($three, qr/this node is detached/, 'the member in the minority stops');
 	reports($_, qr/has forked from that of "/, $_->name . ' reports it') for $cluster->nodes;
 	refuses($three, 'SELECT store.rejoin()', qr/^55000 .*has forked/s, 'rejoin() keeps its writes');
 	rejoin($three, $one);

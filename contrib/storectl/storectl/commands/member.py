@@ -259,7 +259,7 @@ def replace(options: Namespace) -> Exit:
             member = Member(name, *change.entries[name], 2379)
     target = change.reach(member)
     if member and change.authority:
-        issuing.plan(issuing.Request(change.authority, members=[member]))  # fail before evicting
+        issuing.check(issuing.Request(change.authority, members=[member]))  # fail before evicting
     if target is None and change.is_healthy():
         raise CommandError(
             f'member "{name}" is healthy, and no server responds at the new address',
@@ -270,6 +270,8 @@ def replace(options: Namespace) -> Exit:
     if target and (its := change.other_cluster(target)):
         change.check_direction(target, its)
         loss = f" It belongs to cluster {its}: acknowledged writes that only it has will be lost."
+    elif target and target.has_extension() and "forked" in (target.status()["problem"] or ""):
+        loss = " Its history has forked: acknowledged writes that only it has will be lost."
     text = f'The data of member "{name}" will be discarded and copied from the others.{loss}'
     confirm(options, text)
     if loss and options.yes:
