@@ -193,7 +193,10 @@ compare_logs(Meeting *meeting, const PeerRows *rows)
 	}
 }
 
-/* is_member: the address is in this node's membership, and not merely declared. */
+/*
+ * is_member: the address is in this node's membership, and not merely declared.  Only a voter is
+ * claimed, because an interrupted join leaves a learner at the address of a sound cluster.
+ */
 static Meeting
 meet(const NodeStatus *node, const Member *member, bool is_member)
 {
@@ -201,7 +204,7 @@ meet(const NodeStatus *node, const Member *member, bool is_member)
 	bool		is_readable = log_position_read(0, &meeting.ours);
 	const char *params[] = {
 		cluster_id_text(&node->cluster_id), node->name, settings_advertise(),
-		is_member && node->leader != 0 ? member->name : "",
+		is_member && member->role == RAFT_VOTER && node->leader != 0 ? member->name : "",
 		psprintf(UINT64_FORMAT, is_readable ? meeting.ours.write_index : 0)
 	};
 	ErrorData  *error = NULL;
@@ -372,7 +375,7 @@ is_at_own_address(NodeStatus *node)
 {
 	const MemberStatus *self = cluster_find(node, node->node_id, NULL);
 
-	return callers_address_is_confirmed() ||
+	return callers_ever_called() ||
 		(self != NULL &&
 		 bootstrap_is_self(node, linitial(bootstrap_probe(node, self->member.conninfo))));
 }

@@ -60,6 +60,12 @@ callers_note_call(void)
 }
 
 bool
+callers_ever_called(void)
+{
+	return pg_atomic_read_u64(&callers->called_ms) != 0;
+}
+
+bool
 callers_called_recently(void)
 {
 	return is_within(pg_atomic_read_u64(&callers->called_ms), CALL_INTERVAL_MS);

@@ -27,6 +27,7 @@ extern const SharedMemory callers_memory;
 
 /* An authenticated peer has opened a connection for messages. */
 extern void callers_note_call(void);
+extern bool callers_ever_called(void);
 extern bool callers_called_recently(void);
 
 /* Let the raft worker send messages without a call, until the server restarts. */

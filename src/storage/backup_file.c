@@ -540,7 +540,7 @@ parse_uuid(Bytes text, pg_uuid_t *uuid)
 		return false;
 	for (int i = 0; shape[i] != '\0'; i++)
 	{
-		const char *digit = memchr(digits, text.data[i], strlen(digits));
+		const char *digit = memchr(digits, text.data[i], sizeof(digits) - 1);
 
 		if (shape[i] == '-' ? text.data[i] != '-' : digit == NULL)
 			return false;
