@@ -68,6 +68,7 @@
 #include "storage/log_store.h"
 #include "storage/row_policy.h"
 #include "utils/builtins.h"
+#include "utils/guc.h"
 
 STORE_FUNCTION(store_raft_evict);
 STORE_FUNCTION(store_raft_pledge);
@@ -131,6 +132,22 @@ bootstrap_is_twin(const NodeStatus *node, const Probe *probe)
 		strncmp(probe->instance, identity, strlen(identity)) == 0;
 }
 
+NodeStatus *
+bootstrap_probed_status(void)
+{
+	NodeStatus *node = status_copy();
+	int			log_level = log_min_messages;
+
+	if (node->running)
+		return node;
+	log_min_messages = PANIC;
+	ereport(ERROR,
+			(log_min_messages = log_level,
+			 errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("the store is not running on this server"),
+			 errhint("See store.status and the server log.")));
+}
+
 Datum
 store_raft_probe(PG_FUNCTION_ARGS)
 {
@@ -139,7 +156,7 @@ store_raft_probe(PG_FUNCTION_ARGS)
 	Row			row = {0};
 
 	policy_check_peer();
-	node = cluster_status();
+	node = bootstrap_probed_status();
 	leader = cluster_find(node, node->leader, NULL);
 	row_put_text(&row, own_instance(node));
 	row_put(&row, UUIDPGetDatum(&node->cluster_id), false);
@@ -277,7 +294,7 @@ bootstrap_find_leader(List *probes)
  * ------------------------------------------------------------------------
  */
 
-void
+static void
 bootstrap_refuse_founding(void)
 {
 	ereport(ERROR,

@@ -42,8 +42,8 @@ extern bool bootstrap_is_twin(const NodeStatus *node, const Probe *probe);
 /* Tell whether members call this server; wait as long as that can take. */
 extern bool bootstrap_await_call(void);
 
-/* Raise the error for an empty node that is called. */
-extern void bootstrap_refuse_founding(void);
+/* Do as cluster_status(), for a peer.  The error is not logged: it is routine during a join. */
+extern NodeStatus *bootstrap_probed_status(void);
 
 /* Return message and detail of an error as one line. */
 extern char *bootstrap_describe(const ErrorData *error);

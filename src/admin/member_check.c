@@ -66,23 +66,9 @@ STORE_FUNCTION(store_ask_members);
 static PeerRows *
 ask(const char *conninfo, bool is_expected, ErrorData **error)
 {
-	MemoryContext caller = CurrentMemoryContext;
-	PeerRows   *volatile rows = NULL;
-
 	if (is_expected)
 		return bootstrap_ask(conninfo, PEER_QUERY, error);
-	PG_TRY();
-	{
-		rows = peer_call(conninfo, ABSENT_TIMEOUT_MS, PEER_QUERY, 0, NULL);
-	}
-	PG_CATCH();
-	{
-		*error = take_error(caller);
-		if ((*error)->sqlerrcode == ERRCODE_QUERY_CANCELED)
-			ReThrowError(*error);
-	}
-	PG_END_TRY();
-	return rows;
+	return bootstrap_ask_with(conninfo, ABSENT_TIMEOUT_MS, PEER_QUERY, 0, NULL, error);
 }
 
 static void

@@ -141,12 +141,12 @@ store_raft_meet(PG_FUNCTION_ARGS)
 	Row			row = {0};
 
 	policy_check_peer();
-	node = cluster_status();
+	node = bootstrap_probed_status();
 	is_same = cluster_id_equals(cluster_id, &node->cluster_id);
 	caller = cluster_find(node, 0, name);
 	if (!is_same && claimed[0] != '\0')
 		accept_claim(node, cluster_id, claimed, conninfo);
-	if (is_same && claimed[0] == '\0' && caller != NULL)
+	if (is_same && claimed[0] == '\0' && caller != NULL && node->state != RAFT_LEADER)
 		callers_note_trouble();
 
 	row_put(&row, UUIDPGetDatum(&node->cluster_id), node->unjoined);
@@ -194,9 +194,16 @@ compare_logs(Meeting *meeting, const PeerRows *rows)
 }
 
 /*
- * is_member: the address is in this node's membership, and not merely declared.  Only a voter is
- * claimed, because an interrupted join leaves a learner at the address of a sound cluster.
+ * An interrupted join leaves a learner at the address of a sound cluster.  And if the leader's own
+ * server was wiped, it is open whether this cluster still works.
  */
+static bool
+may_claim(const NodeStatus *node, const Member *member)
+{
+	return member->role == RAFT_VOTER && node->leader != 0 && node->leader != member->id;
+}
+
+/* is_member: the address is in this node's membership, and not merely declared. */
 static Meeting
 meet(const NodeStatus *node, const Member *member, bool is_member)
 {
@@ -204,7 +211,7 @@ meet(const NodeStatus *node, const Member *member, bool is_member)
 	bool		is_readable = log_position_read(0, &meeting.ours);
 	const char *params[] = {
 		cluster_id_text(&node->cluster_id), node->name, settings_advertise(),
-		is_member && member->role == RAFT_VOTER && node->leader != 0 ? member->name : "",
+		is_member && may_claim(node, member) ? member->name : "",
 		psprintf(UINT64_FORMAT, is_readable ? meeting.ours.write_index : 0)
 	};
 	ErrorData  *error = NULL;
@@ -398,9 +405,6 @@ void
 rivals_check_recovery(void)
 {
 	NodeStatus *node = cluster_await_running();
-
-	if (node->unjoined && callers_called_recently())
-		bootstrap_refuse_founding();
 
 	/* The raft worker refuses a member that has a leader. */
 	for (uint32 i = 0; i < node->n_members && !node->unjoined && node->leader == 0; i++)
