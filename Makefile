@@ -116,8 +116,15 @@ TAP_LONGEST = $(patsubst %,test/tap/%.pl,093_torture 060_copy 071_amnesia_peers 
 	480_operator_torture \
 	136_etcd_locks 103_docs 070_amnesia 030_determinism 007_lifecycle 051_membership_refusals \
 	160_rolling_upgrade 220_storectl_cluster 211_founding_faults 380_access_matrix)
-TAP_TESTS_FILES = $(TAP_LONGEST) \
-	$(filter-out $(TAP_LONGEST),$(sort $(wildcard test/tap/*.pl)))
+TAP_TESTS_FILES = $(filter-out $(if $(TAP_SHORT),$(TAP_LONG)),$(TAP_LONGEST) \
+	$(filter-out $(TAP_LONGEST),$(sort $(wildcard test/tap/*.pl))))
+
+# These do not fit into the 30 minutes of scripts/check, which sets TAP_SHORT.
+TAP_LONG = $(patsubst %,test/tap/%.pl,060_copy 093_torture 070_amnesia 033_soak)
+.PHONY: tap-long
+tap-long:
+	$(MAKE) tap PROVE_TESTS='$(TAP_LONG)'
+
 .PHONY: tap
 tap: build/raft/raft_replay
 	rm -rf '$(CURDIR)/tmp_check' && $(MKDIR_P) '$(CURDIR)/tmp_check'
@@ -160,6 +167,7 @@ help:
 	@echo 'make installcheck    SQL tests in database "postgres" of the server at PGHOST, PGPORT,'
 	@echo '                     which must preload store and not have the extension yet'
 	@echo 'make tap             tests with several servers (PROVE_TESTS=test/tap/x.pl for one)'
+	@echo 'make tap-long        those of them that scripts/check leaves out'
 	@echo 'make upgrades        rolling upgrade, SQL tests and examples of every earlier release'
 	@echo 'make major-upgrade   three members from PostgreSQL 15 to 18, under load'
 	@echo 'make raft-traces     golden traces of the consensus core'
