@@ -74,6 +74,8 @@ is(sql('a', $CHANGES), $changes, 'the history is unchanged');
 put('third');
 
 start('c');
+StoreCluster::poll('c is retired',
+	sub { sql('c', 'SELECT problem FROM store.status') =~ /replaced by the recovered/ });
 $out = refuses(sub { cluster_of('a') . cluster_of('c') },
 	[ @recover, qw(--yes --from c) ], 1, qr/serves clients, and is not replaced/,
 	'a serving cluster');
