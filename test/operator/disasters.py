@@ -74,7 +74,8 @@ def roll_back_majority(runbook: Runbook, choices: Random) -> None:
         machine.install(image)
     site.boot(*victims)
     if forks:
-        site.await_writes(victims)
+        # The images are not of one instant, so the later one can expose the earlier one.
+        forks = site.await_writes(victims, or_fencing=True)
         site.boot(*others)
     expose(site)
     status = runbook.status()

@@ -3,7 +3,7 @@
 import itertools
 import shutil
 import time
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from pathlib import Path
 
 import checks
@@ -116,15 +116,25 @@ class Premises:
         """Return the writes that any of these machines has."""
         return {name for m in machines if m.postmaster() for name in self.clients[m].contents()}
 
-    def await_writes(self, machines: Iterable[Machine]) -> None:
-        """Wait until each machine has acknowledged another write through each API."""
+    def await_writes(self, machines: Collection[Machine], *, or_fencing: bool = False) -> bool:
+        """Wait until each machine has acknowledged another write through each API.
+
+        With or_fencing, return False instead as soon as one of them has detached.
+        """
         start = len(self.ledger.acks)
         wanted = {f"{kind}-{machine}" for machine in machines for kind in ("key", "resource")}
 
         def are_acknowledged() -> bool:
             return wanted <= {ack.name.rpartition("-")[0] for ack in self.ledger.acks[start:]}
 
-        wait_until(f"writes are acknowledged: {sorted(wanted)}", are_acknowledged)
+        def is_fenced() -> bool:
+            return or_fencing and any(
+                "this node is detached" in look.message for look in self.scene(machines).values()
+            )
+
+        expected = f"writes are acknowledged: {sorted(wanted)}"
+        wait_until(expected, lambda: are_acknowledged() or is_fenced())
+        return are_acknowledged()
 
     def await_one_cluster(self) -> None:
         """Wait, without an operator's help, until only one cluster acknowledges writes."""
