@@ -27,15 +27,15 @@ CREATE OR REPLACE FUNCTION store.restore_as_new_cluster()
 RETURNS bigint
 LANGUAGE C VOLATILE PARALLEL UNSAFE
 AS 'MODULE_PATHNAME', 'store_restore_as_new_cluster';
-COMMENT ON FUNCTION store.restore_as_new_cluster() IS
+COMMENT ON FUNCTION store.restore_as_new_cluster IS
 	'found a new cluster from the data of this detached, unjoined or only member';
 
-CREATE OR REPLACE FUNCTION store.restore_as_new_cluster(force boolean)
+CREATE OR REPLACE FUNCTION store.force_new_cluster()
 RETURNS bigint
 LANGUAGE C VOLATILE PARALLEL UNSAFE
-AS 'MODULE_PATHNAME', 'store_restore_as_new_cluster';
-COMMENT ON FUNCTION store.restore_as_new_cluster(boolean) IS
-	'with force, found the cluster even if other members are serving or have later writes';
+AS 'MODULE_PATHNAME', 'store_force_new_cluster';
+COMMENT ON FUNCTION store.force_new_cluster IS
+	'like store.restore_as_new_cluster(), even if other members serve or have later writes';
 
 CREATE OR REPLACE FUNCTION store.detach(cluster_id uuid)
 RETURNS void

@@ -119,7 +119,7 @@ SELECT * FROM pg_temp.attempts('{nobody, reader, writer, admin}', ARRAY[
 	$$SELECT store.restore_snapshot('none')$$,
 	$$SELECT store.keep_identity()$$,
 	$$SELECT store.restore_as_new_cluster()$$,
-	$$SELECT store.restore_as_new_cluster(force => true)$$,
+	$$SELECT store.force_new_cluster()$$,
 	$$SELECT store.detach(gen_random_uuid())$$,
 	$$SELECT store.recover_without_quorum(NULL)$$,
 	$$SELECT store.grant_read('regress_store_nobody')$$,
@@ -215,7 +215,7 @@ SELECT * FROM pg_temp.attempts('{default}', ARRAY[
 	$$SELECT store.join('host=nowhere')$$,
 	$$SELECT store.keep_identity()$$,
 	$$SELECT store.restore_as_new_cluster()$$,
-	$$SELECT store.restore_as_new_cluster(force => true)$$,
+	$$SELECT store.force_new_cluster()$$,
 	$$SELECT store.detach(gen_random_uuid())$$,
 	$$SELECT store.recover_without_quorum(NULL)$$,
 	$$SELECT store.grant_admin('regress_store_default')$$]);

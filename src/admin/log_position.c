@@ -9,16 +9,15 @@
  */
 #include "admin/log_position.h"
 
-#include "access/xact.h"
 #include "api/api.h"
 #include "catalog/pg_type.h"
 #include "cluster/recovery.h"
 #include "common/compat.h"
+#include "common/subtransaction.h"
 #include "etcd_api/call.h"
 #include "executor/spi.h"
 #include "protocol/command.h"
 #include "utils/guc.h"
-#include "utils/resowner.h"
 
 #define POSITION_QUERY \
 	"WITH log AS NOT MATERIALIZED (" \
@@ -36,6 +35,13 @@
 	" (SELECT digest FROM log WHERE index = write), (SELECT digest FROM log WHERE index = $1)" \
 	" FROM store.raft_state, ends"
 
+typedef struct PositionQuery
+{
+	uint64		asked_index;
+	LogPosition *position;
+	MemoryContext context;		/* for the position's strings */
+} PositionQuery;
+
 static char *
 column_text(int number, MemoryContext context)
 {
@@ -52,10 +58,13 @@ column_number(int number)
 
 /* The caller's rollback restores the role and the settings. */
 static void
-query_position(uint64 asked_index, LogPosition *position, MemoryContext context)
+query_position(void *argument)
 {
+	const PositionQuery *query = argument;
+	LogPosition *position = query->position;
 	Oid			types[] = {INT8OID, INT4OID};
-	Datum		values[] = {Int64GetDatum((int64) asked_index), Int32GetDatum(ENTRY_COMMAND)};
+	Datum		values[] = {Int64GetDatum((int64) query->asked_index),
+		Int32GetDatum(ENTRY_COMMAND)};
 	int			level = api_open_queries();
 	OwnerScope	scope;
 
@@ -70,31 +79,17 @@ query_position(uint64 asked_index, LogPosition *position, MemoryContext context)
 	position->last_index = column_number(2);
 	position->applied_index = column_number(3);
 	position->write_index = column_number(4);
-	position->write_digest = column_text(5, context);
-	position->asked_digest = column_text(6, context);
+	position->write_digest = column_text(5, query->context);
+	position->asked_digest = column_text(6, query->context);
 	api_close_queries(level);
 }
 
 bool
 log_position_read(uint64 asked_index, LogPosition *position)
 {
-	MemoryContext context = CurrentMemoryContext;
-	ResourceOwner owner = CurrentResourceOwner;
-	ErrorData  *volatile error = NULL;
+	PositionQuery query = {asked_index, position, CurrentMemoryContext};
+	ErrorData  *error = subtransaction_inspect(query_position, &query);
 
-	BeginInternalSubTransaction(NULL);
-	PG_TRY();
-	{
-		query_position(asked_index, position, context);
-	}
-	PG_CATCH();
-	{
-		error = take_error(context);
-	}
-	PG_END_TRY();
-	RollbackAndReleaseCurrentSubTransaction();
-	MemoryContextSwitchTo(context);
-	CurrentResourceOwner = owner;
 	if (error != NULL && error->sqlerrcode == ERRCODE_QUERY_CANCELED)
 		ReThrowError(error);
 	return error == NULL;

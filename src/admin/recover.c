@@ -14,9 +14,9 @@
 #include "admin/rivals.h"
 #include "api/api.h"
 
-#include "access/xact.h"
 #include "common/clock.h"
 #include "common/compat.h"
+#include "common/subtransaction.h"
 #include "ipc/raft_queue.h"
 #include "ipc/request.h"
 #include "ipc/node_status.h"
@@ -24,10 +24,10 @@
 #include "storage/backup_file.h"
 #include "storage/row_policy.h"
 #include "utils/builtins.h"
-#include "utils/resowner.h"
 #include "utils/uuid.h"
 
 STORE_FUNCTION(store_detach);
+STORE_FUNCTION(store_force_new_cluster);
 STORE_FUNCTION(store_keep_identity);
 STORE_FUNCTION(store_restore_as_new_cluster);
 STORE_FUNCTION(store_restore_snapshot);
@@ -132,44 +132,35 @@ store_restore_as_new_cluster(PG_FUNCTION_ARGS)
 {
 	policy_check_superuser("store.restore_as_new_cluster()");
 	api_check_write("store.restore_as_new_cluster()");
-	if (PG_NARGS() == 0 || PG_ARGISNULL(0) || !PG_GETARG_BOOL(0))
-		rivals_check_recovery();
+	rivals_check_recovery();
 	return new_cluster(RECOVER_AS_NEW_CLUSTER, NULL);
 }
 
-/*
- * Check that the node is empty and the file valid, and return its revision.  The subtransaction
- * releases the table locks, for which the raft worker would wait.
- */
-static uint64
-check_restore(const char *path)
+Datum
+store_force_new_cluster(PG_FUNCTION_ARGS)
 {
-	MemoryContext context = CurrentMemoryContext;
-	ResourceOwner owner = CurrentResourceOwner;
-	volatile uint64 revision = 0;
-	ErrorData  *volatile error = NULL;
+	policy_check_superuser("store.force_new_cluster()");
+	api_check_write("store.force_new_cluster()");
+	return new_cluster(RECOVER_AS_NEW_CLUSTER, NULL);
+}
 
-	BeginInternalSubTransaction(NULL);
-	PG_TRY();
-	{
-		if (!state_machine_is_empty())
-			ereport(ERROR,
-					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-					 errmsg("cannot restore a snapshot on a node that has data"),
-					 errhint("Restore it into a new cluster.")));
-		revision = backup_file_check(path).revision;
-	}
-	PG_CATCH();
-	{
-		error = take_error(context);
-	}
-	PG_END_TRY();
-	RollbackAndReleaseCurrentSubTransaction();
-	MemoryContextSwitchTo(context);
-	CurrentResourceOwner = owner;
-	if (error != NULL)
-		ReThrowError(error);
-	return revision;
+typedef struct RestoreCheck
+{
+	const char *path;
+	uint64		revision;		/* of the file, if it can be restored */
+} RestoreCheck;
+
+static void
+check_restore(void *argument)
+{
+	RestoreCheck *check = argument;
+
+	if (!state_machine_is_empty())
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("cannot restore a snapshot on a node that has data"),
+				 errhint("Restore it into a new cluster.")));
+	check->revision = backup_file_check(check->path).revision;
 }
 
 Datum
@@ -178,7 +169,8 @@ store_restore_snapshot(PG_FUNCTION_ARGS)
 	RecoverRequest request = {.verb = RECOVER_AS_NEW_CLUSTER};
 	NodeStatus *node = status_copy();
 	bool		dry_run;
-	uint64		revision;
+	RestoreCheck check = {.path = request.snapshot};
+	ErrorData  *error;
 	RequestId	id;
 	Answer		answer;
 
@@ -193,9 +185,13 @@ store_restore_snapshot(PG_FUNCTION_ARGS)
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("cannot restore a snapshot while the cluster has other members"),
 				 errhint("Restore it before the others join, or use \"storectl snapshot restore\".")));
-	revision = check_restore(request.snapshot);
+
+	/* The raft worker would wait for the table locks of the check. */
+	error = subtransaction_inspect(check_restore, &check);
+	if (error != NULL)
+		ReThrowError(error);
 	if (dry_run)
-		PG_RETURN_INT64((int64) revision);
+		PG_RETURN_INT64((int64) check.revision);
 	request_begin(&id);
 	request_call(QUEUED_RECOVER, &id, (char *) &request, sizeof(request), &answer);
 	if (answer.data != NULL)

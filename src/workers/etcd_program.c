@@ -8,7 +8,7 @@
  * The program of the image is preferred, because it belongs to the loaded release.
  *
  * The program runs as the server's user.  The administrator has vouched for the library
- * only, so whoever cannot replace the library must not be able to supply the program.
+ * only, so a user who cannot replace the library must not be able to supply the program.
  * For the same reason, PATH is not searched.
  *
  * Copyright (c) 2026, store contributors
@@ -52,7 +52,7 @@ is_trusted(const char *path, const struct stat *library)
 
 /*
  * Return the program of the image that the library was loaded from, or NULL.  The directories
- * above bin need no check: whoever can replace bin there can also replace lib.
+ * above bin need no check: a user who can replace bin there can also replace lib.
  */
 static char *
 image_program(void)

@@ -276,8 +276,8 @@ ok( $node->poll_query_until('postgres', q{SELECT string_agg(proname, ' ' ORDER B
 		FROM pg_proc p
 		WHERE pronamespace::regnamespace::text ~ '^store' AND prorettype <> 'trigger'::regtype
 			AND pg_stat_get_function_calls(oid) IS NULL},
-		'detach join keep_identity patch raft_admit raft_evict raft_pledge raft_receive raft_stream'
-		  . ' recover_without_quorum rejoin restore_as_new_cluster restore_as_new_cluster'),
+		'detach force_new_cluster join keep_identity patch raft_admit raft_evict raft_pledge'
+		  . ' raft_receive raft_stream recover_without_quorum rejoin restore_as_new_cluster'),
 	'all were called but those that need another member');
 
 done_testing();

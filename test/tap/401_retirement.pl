@@ -144,7 +144,7 @@ for my $in_later_term (0, 1)
 	refuses($one, $RESTORE, qr/^55000 .*has writes that this node lacks/s, 'without force');
 
 	$three->safe_psql('postgres', $DETACH);
-	$one->safe_psql('postgres', 'SELECT store.restore_as_new_cluster(force => true)');
+	$one->safe_psql('postgres', 'SELECT store.force_new_cluster()');
 	rejoin($_, $one) for $two, $three;
 	ok( $three->poll_query_until('postgres', 'SELECT problem IS NULL FROM store.status'),
 		'a rebuilt member reports no fork');

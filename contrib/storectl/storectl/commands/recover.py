@@ -130,7 +130,7 @@ def save_intent(node: Node, intent: Row | None) -> None:
 def found_cluster(source: Node, options: Namespace) -> None:
     query = "SELECT store.restore_as_new_cluster()"
     if can_detach(source):
-        query = "SELECT store.restore_as_new_cluster(force => true)"
+        query = "SELECT store.force_new_cluster()"
     elif source.is_active:
         query = "SELECT store.recover_without_quorum(cluster_id) FROM store.status"
     source.session.run_long(f'founding a new cluster on "{source.name}"', query)
