@@ -54,6 +54,16 @@ SQL
 	return;
 }
 
+# The ID of the same cluster, had it been founded an hour earlier.  See protocol/cluster_id.h.
+sub aged
+{
+	my ($id) = @_;
+	my ($start, $high, $variant, $low, $family) = unpack 'a7 a a a3 a4', pack 'H*', $id =~ s/-//gr;
+	my $time = pack 'N', unpack('N', $high . $low) - 3600;
+
+	return unpack 'H*', $start . substr($time, 0, 1) . $variant . substr($time, 1) . $family;
+}
+
 $_->start for $cluster->nodes;
 put($_, 'before') for $cluster->nodes;
 my $cluster_id = $cluster->status($first, 'cluster_id');
@@ -90,6 +100,26 @@ StoreCluster::poll('a recovery',
 put($first, 'restored');
 claim($first);
 is($cluster->status($first, 'state'), 'leader', 'a restored cluster does not yield');
+
+start_wiped();
+put($first, 'established');
+my $aged = aged($cluster->status($first, 'cluster_id'));
+$first->safe_psql('postgres', <<"SQL");
+SET allow_system_table_mods = on;
+SET session_replication_role = replica;
+UPDATE store.raft_state SET cluster_id = '$aged';
+SQL
+$first->restart;
+put($first, 'an-hour-later');
+claim($first);
+is($cluster->status($first, 'state'), 'leader', 'nor does a cluster that is an hour old');
+$_->start for @others;
+my ($gauges) = slurp_file("$FindBin::RealBin/../../contrib/monitoring/queries.yaml")
+  =~ /^store_members:\n  query: >-\n(.*?)\n  metrics:/ms;
+ok($others[0]->poll_query_until('postgres', "SELECT second_cluster = 1 FROM ($gauges) AS g"),
+	'the gauge of the alert shows the second cluster');
+put($_, 'both') for $first, $others[0];
+$_->stop for @others;
 
 $offset = start_wiped();
 $first->poll_query_until('postgres', 'SELECT store.barrier() > 0');

@@ -6,6 +6,7 @@ use warnings;
 use FindBin;
 use lib "$FindBin::RealBin/lib";
 
+use JSON::PP;
 use PostgreSQL::Test::Cluster;
 use PostgreSQL::Test::Utils;
 use StoreCluster;
@@ -74,9 +75,7 @@ is(sql('a', $CHANGES), $changes, 'the history is unchanged');
 put('third');
 
 start('c');
-StoreCluster::poll('c is retired',
-	sub { sql('c', 'SELECT problem FROM store.status') =~ /replaced by the recovered/ });
-$out = refuses(sub { cluster_of('a') . cluster_of('c') },
+$out = refuses(sub { cluster_of('a') . sql('c', 'SELECT cluster_id FROM store.raft_state') },
 	[ @recover, qw(--yes --from c) ], 1, qr/serves clients, and is not replaced/,
 	'a serving cluster');
 like($out, qr/--from c loses 2 acknowledged.*second.*third/s, 'the lost writes are named');
@@ -86,7 +85,8 @@ is(cluster_of('c'), $recovered, 'without founding again');
 # b founds a cluster of its own, with a write that the others lack.
 crash(qw(a c));
 start('b');
-succeeds([ @recover, '--dry-run' ], 'dry run');
+my $report = decode_json(succeeds([ @recover, qw(--dry-run --json) ], 'dry run'));
+is_deeply([ $report->{source}, sort keys %{ $report->{unreachable} } ], [qw(b a c)], 'as JSON');
 is(cluster_of('b'), $original, 'a dry run changes nothing');
 fails([ @recover, '--yes' ], 4, qr/founding/, 'a second recovery');
 sql('b', 'SELECT store.put(' . StoreCluster::configmap('fork', 1) . ')');

@@ -112,6 +112,27 @@ sub refuses_old_clients
 # A base backup
 $one->backup('base');
 my $lost = write_version($one, 6);
+
+# Point-in-time recovery from it, to a moment between two later writes
+my $ALL = "SELECT c FROM store.changes('$start') AS c";
+my $at_point = sql($one, $ALL);
+sql($one, q{SELECT pg_create_restore_point('wanted')});
+sql($one, q{SELECT store.put(object('Node', NULL, 'unwanted')), pg_switch_wal()});
+my $rewound = PostgreSQL::Test::Cluster->new('rewound');
+$rewound->init_from_backup($one, 'base', standby => 0);
+$rewound->append_conf('postgresql.conf', <<"CONF");
+restore_command = 'cp "@{[ $one->data_dir ]}/pg_wal/%f" "%p"'
+recovery_target_name = wanted
+recovery_target_action = promote
+CONF
+$rewound->set_recovery_mode;
+$rewound->start;
+await($rewound, 'the promotion', q{SELECT problem ~ 'node is detached' FROM store.status});
+found($rewound, 'restore_as_new_cluster()');
+is(sql($rewound, $ALL), $at_point, 'point-in-time recovery has the history up to its target');
+disconnect($rewound);
+$rewound->stop;
+
 my $restored = PostgreSQL::Test::Cluster->new('restored');
 $restored->init_from_backup($one, 'base');
 $restored->start;

@@ -20,6 +20,7 @@ from storectl.output import progress, warn
 Row = dict[str, Any]
 
 DETACHED = re.compile("this node (is detached|was removed)")
+RESTARTING = "the raft worker is not running"
 ADDRESS_OPTIONS = ("host", "hostaddr", "port", "dbname")
 
 # A database's owner chooses the defaults of these settings, also for a superuser's session.
@@ -159,7 +160,8 @@ class Session:
     def status(self) -> Row:
         (row,) = self.rows("SELECT s.*, h.* FROM store.status s, store.health() h")
         # The view also says "detached" while the workers restart, as they do during a join.
-        if row["state"] == "detached" and not DETACHED.search(row["problem"] or ""):
+        problem = row["problem"] or ""
+        if row["state"] == "detached" and (RESTARTING in problem or not DETACHED.search(problem)):
             row["state"] = "starting"
         return row
 

@@ -1,10 +1,13 @@
 """Finds the members, whichever cluster they belong to, and reads their state."""
 
 import json
+import re
 import time
 from argparse import Namespace
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
+from functools import partial
+from uuid import UUID
 
 import psycopg2
 from psycopg2.extensions import parse_dsn
@@ -19,6 +22,8 @@ from storectl.recovery import writes
 
 APPLICATION = "storectl recover"
 ELECTION_SECONDS = 20
+# libpq reports no SQLSTATE for a refused connection.
+RECOVERING = re.compile("the database system is (starting up|in recovery mode|not yet accepting)")
 # The statement of a killed run continues on the server, and may yet found a cluster.
 EARLIER_RUN = """
     SELECT 'process ' || pid || ' of another "storectl recover" is still running'
@@ -47,7 +52,10 @@ class Node:
 
     @property
     def cluster_id(self) -> str | None:
-        return None if self.status["state"] == "unjoined" else str(self.status["cluster_id"])
+        """A node that has lost its identity still has data, which no cluster is known to share."""
+        if self.status["state"] == "unjoined":
+            return None
+        return str(self.status["cluster_id"] or UUID(int=0))
 
     @property
     def is_active(self) -> bool:
@@ -60,9 +68,14 @@ class Node:
     def has_problem(self, word: str) -> bool:
         return word in (self.status["problem"] or "")
 
-    def starting(self) -> str | None:
-        self.status = self.session.status()
-        return f'"{self.name}" is starting' if self.status["state"] == "starting" else None
+    def read_status(self, timeout: float) -> None:
+        """Wait for restarting workers, because the status lacks the identity meanwhile."""
+
+        def starting() -> str | None:
+            self.status = self.session.status()
+            return f'"{self.name}" is starting' if self.status["state"] == "starting" else None
+
+        wait_for(starting, timeout)
 
 
 @dataclass
@@ -86,11 +99,27 @@ def login(options: Namespace) -> tuple[dict[str, str], dict[str, Address]]:
     return {"connect_timeout": "5"} | shared | {"application_name": APPLICATION}, first
 
 
+def reach(name: str, parameters: dict[str, str], timeout: float) -> Session | str:
+    """Wait for a server in crash recovery, whose writes would otherwise be given up as lost."""
+    outcome: Session | str = ""
+
+    def recovering() -> str | None:
+        nonlocal outcome
+        try:
+            outcome = Session(parameters, bare=True)
+        except psycopg2.OperationalError as error:
+            outcome = describe(error)
+            return f'"{name}": {outcome}' if RECOVERING.search(outcome) else None
+        return None
+
+    wait_for(recovering, timeout)
+    return outcome
+
+
 def probe(name: str, address: Address, shared: dict[str, str], timeout: float) -> Node | str:
-    try:
-        session = Session(shared | {"host": address[0], "port": str(address[1])}, bare=True)
-    except psycopg2.OperationalError as error:
-        return describe(error)
+    session = reach(name, shared | {"host": address[0], "port": str(address[1])}, timeout)
+    if isinstance(session, str):
+        return session
     if not session.is_superuser():
         raise CommandError("recovery requires a superuser", "Use --certs certs/admin.")
     if (actual := session.value("SELECT current_setting('store.node_name', true)")) != name:
@@ -105,14 +134,17 @@ def probe(name: str, address: Address, shared: dict[str, str], timeout: float) -
     lists = {n: (host, port) for n, (host, port) in (intent["members"] if intent else {}).items()}
     node = Node(name, address, session, instance, lists, intent)
     if session.has_extension():
-        wait_for(node.starting, timeout)
+        node.read_status(timeout)
         lists |= {m["name"]: member_list.address_of(m["conninfo"]) for m in session.members()}
     lists |= member_list.parse(member_list.declared(session))
     return node
 
 
-def confirm_quorum(node: Node) -> None:
-    if node.is_active and not node.starting() and node.status["leader"]:
+def confirm_quorum(node: Node, timeout: float) -> None:
+    node.serves = False
+    if node.is_active:
+        node.read_status(timeout)
+    if node.is_active and node.status["leader"]:
         node.session.rows("SET statement_timeout = '3s'")
         node.serves = node.session.is_serving()
         node.session.rows("RESET statement_timeout")
@@ -152,7 +184,7 @@ def take(options: Namespace) -> Survey:
         found = sorted(nodes.values(), key=lambda node: node.name)
         deadline = time.monotonic() + ELECTION_SECONDS
         while True:
-            list(pool.map(confirm_quorum, found))
+            list(pool.map(partial(confirm_quorum, timeout=options.timeout), found))
             if time.monotonic() > deadline or not any(may_elect(node, found) for node in found):
                 break
             time.sleep(0.2)

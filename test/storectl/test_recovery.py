@@ -1,0 +1,224 @@
+"""The decisions of "storectl recover", on simulated members.  Run by 431_recovery_plan.pl."""
+
+import os
+import random
+import tempfile
+import unittest
+from argparse import Namespace
+from contextlib import suppress
+from pathlib import Path
+from unittest.mock import Mock, patch
+from uuid import UUID
+
+import psycopg2
+
+from storectl import pem
+from storectl.commands import member, recover, snapshot
+from storectl.database import Session
+from storectl.errors import CommandError
+from storectl.recovery import plan, survey, writes
+from storectl.recovery.survey import Node, Survey
+
+SEED = int(os.environ.get("STORE_SEED", "1"))
+ROUNDS = int(os.environ.get("FUZZ_ROUNDS", "2000"))
+ADDRESSES = {name: (name, 5432) for name in "abc"}
+
+
+def cluster_id(time, *, recovered=True, family=b"same"):
+    start = b"random" + (b"\x81" if recovered else b"\x80") + b"\0\x80"
+    return str(UUID(bytes=start + time.to_bytes(3, "big") + family))
+
+
+OLD, NEW = cluster_id(1, recovered=False), cluster_id(2)
+OTHER = cluster_id(3, recovered=False, family=b"else")
+
+
+def node(name, times, cluster=OLD, *, state="follower", serves=False, problem=None, **data):
+    """times has the proposer's time of each write, from index 1."""
+    last = len(times)
+    status = {"state": state, "problem": problem, "cluster_id": cluster}
+    status |= {"last_index": last, "applied_index": last}
+    known = dict(enumerate(times, 1))
+    fields = {"applied": last, "chain": hash(tuple(times)), "times": known} | data
+    held = writes.Writes(**fields)
+    return Node(name, ADDRESSES[name], Mock(), name, ADDRESSES, None, status, serves, held)
+
+
+def make(*nodes, source=None):
+    failures = {name: "down" for name in ADDRESSES if name not in [each.name for each in nodes]}
+    return plan.make(Survey(list(nodes), failures, {}), source)
+
+
+class Choice(unittest.TestCase):
+    def refuses(self, pattern, *nodes, source=None):
+        self.assertRaisesRegex(CommandError, pattern, make, *nodes, source=source)
+
+    def test_longest_history_is_chosen(self):
+        chosen = make(node("a", [1]), node("b", [1, 2]))
+        self.assertEqual((chosen.source.name, chosen.founds), ("b", True))
+        self.assertEqual([each.name for each in chosen.rebuilt], ["a"])
+
+    def test_fork_needs_a_choice(self):
+        nodes = node("a", [1, 2, 3]), node("b", [1, 4])
+        self.refuses("forked", *nodes)
+        self.assertEqual(make(*nodes, source="b").source.name, "b")
+
+    def test_unrelated_clusters_need_a_choice(self):
+        self.refuses("separate clusters", node("a", [1]), node("b", [], OTHER))
+
+    def test_serving_cluster_discards_no_stranger(self):
+        self.refuses("serves clients", node("a", [1], serves=True), node("b", [], OTHER))
+
+    def test_serving_cluster_is_not_replaced(self):
+        nodes = node("a", [1], serves=True), node("b", [1, 2], state="detached")
+        self.refuses("is not replaced", *nodes, source="b")
+
+    def test_diverged_member_is_no_source(self):
+        differing = node("a", [1, 2], state="detached", problem="its state differs")
+        self.assertEqual(make(differing, node("b", [1, 2])).source.name, "b")
+
+    def test_unreadable_member_may_have_more(self):
+        self.refuses("incomplete", node("a", [1, 2]), node("b", [1], errors=["bad page"]))
+
+    def test_predecessor_without_later_writes_is_rebuilt(self):
+        chosen = make(node("a", [1, 2], NEW, serves=True), node("b", [1], state="detached"))
+        self.assertEqual((chosen.source.name, chosen.founds), ("a", False))
+
+    def test_interrupted_recovery_keeps_its_source(self):
+        left = node("b", [1])
+        left.intent = {"source": "a"}
+        self.refuses("was interrupted", left)
+
+    def test_confirmation_does_not_cover_later_writes(self):
+        source, other = node("a", [1, 2], NEW, serves=True), node("b", [1, 3, 4])
+        other.intent = {"source": "a", "cluster_id": OLD, "last_index": 3, "source_index": 2}
+        self.assertEqual(make(source, other).source, source)
+        other.intent["last_index"] = 2
+        self.refuses("separate clusters", source, other)
+
+    def test_member_without_identity_has_data(self):
+        nameless = node("a", [1, 2], None, state="detached")
+        self.refuses("separate clusters", nameless, node("b", [1]))
+        self.assertEqual(make(nameless).source, nameless)
+
+    def test_no_loss_goes_unreported(self):
+        """Each member has a common history, then its own, and has compacted some of them."""
+        rng = random.Random(SEED)
+        for _ in range(ROUNDS):
+            common = list(range(1, rng.randrange(8)))
+            histories = [common + [s + i for i in range(rng.randrange(4))] for s in (100, 200)]
+            source, other = (node(name, h) for name, h in zip("ab", histories, strict=True))
+            for each in (source, other):
+                floor = each.data.floor = rng.choice([0, rng.randint(0, each.data.applied)])
+                for index in range(1, floor + 1):
+                    if rng.random() < 0.5:
+                        del each.data.times[index]
+                    else:
+                        each.data.times[index] = None
+            lost = set(range(len(common) + 1, len(histories[1]) + 1))
+            loss, case = plan.loss(source, other), (source.data, other.data)
+            self.assertLessEqual(set(loss.indexes), lost, case)
+            if lost & other.data.times.keys():
+                self.assertTrue(loss, case)
+            if not loss.doubt:
+                self.assertEqual(set(loss.indexes), lost & other.data.times.keys(), case)
+
+
+@patch("time.sleep", Mock())
+class Waiting(unittest.TestCase):
+    def test_restarting_workers_are_awaited(self):
+        problem = "this node is detached: it was replaced"
+        stopped = {"state": "detached", "cluster_id": None}
+        restarting = stopped | {"problem": f"{problem}; the raft worker is not running"}
+        session = Session.__new__(Session)
+        session.rows = Mock(
+            side_effect=[[restarting], [stopped | {"cluster_id": OLD, "problem": problem}]]
+        )
+        retired = node("a", [1])
+        retired.session = session
+        survey.confirm_quorum(retired, 60)
+        self.assertEqual((retired.cluster_id, retired.is_active), (OLD, False))
+
+    def test_crash_recovery_is_awaited(self):
+        recovering = psycopg2.OperationalError("FATAL:  the database system is starting up")
+        with patch.object(survey, "Session", side_effect=[recovering, "the session"]):
+            self.assertEqual(survey.reach("a", {}, 60), "the session")
+
+    def test_changed_stakes_are_confirmed_again(self):
+        """A member gets another write after the first confirmation."""
+        surveys = [Survey([node("a", [1]), node("b", t)], {}, {}) for t in ([1, 2], [1, 2, 3])]
+        options = Namespace(source="a", dry_run=False, yes=False)
+        steps = dict.fromkeys(("show", "progress", "execute"), Mock())
+        confirm = Mock(side_effect=[None, CommandError("not confirmed")])
+        with (
+            patch.object(survey, "take", side_effect=surveys),
+            patch.multiple(recover, confirm=confirm, stop=Mock(return_value=False), **steps),
+        ):
+            self.assertRaisesRegex(CommandError, "not confirmed", recover.recover, options, {})
+
+
+class Neighbors(unittest.TestCase):
+    def test_replace_keeps_the_right_cluster(self):
+        def check(own, its, state="leader", listed=None):
+            bundle = Mock(cluster_id=listed, accepts=lambda each: each == listed)
+            change = Mock(bundle=bundle)
+            change.session.cluster_id.return_value = own
+            change.session.status.return_value = {"name": "a"}
+            member.Change.check_direction(change, Mock(status=lambda: {"state": state}), its)
+
+        check(NEW, OLD)
+        check(OLD, NEW, "detached")
+        check(OLD, OTHER, listed=OLD)
+        self.assertRaisesRegex(CommandError, "takes precedence", check, OLD, NEW)
+        self.assertRaisesRegex(CommandError, "takes precedence", check, OTHER, OLD, listed=OLD)
+
+    def test_restore_counts_the_objects(self):
+        file = Mock(cluster_id=None, counts={"resources": 2, "keys": 3})
+        job = Mock(is_finished=False)
+        job.founder.rows.return_value = [{"resources": 2, "keys": 2, "changed": False}]
+        with self.assertRaisesRegex(CommandError, "3 keys, of which 2 were found"):
+            snapshot.check_contents(job, file, is_resumed=False)
+
+
+def corrupt(rng, data):
+    data = bytearray(data)
+    for _ in range(rng.randint(1, 4)):
+        at = rng.randrange(len(data) + 1)
+        data[at : at + rng.choice([0, 1, 1, 1, 9])] = rng.randbytes(rng.choice([0, 1, 1, 1, 9]))
+    return bytes(data)
+
+
+class Fuzzing(unittest.TestCase):
+    def test_log_entries(self):
+        rng = random.Random(SEED)
+        sql = writes.HEADER.pack(1, 7, 0, 0, 0, 0, 0, 0) + b"\0v1\0Pod\0shop\0web\0"
+        put = writes.HEADER.pack(writes.KEYS, 7, 0, 0, 0, 0, 0, 1) + bytes(12) + b"\n\x03key"
+        self.assertEqual([*map(writes.unapplied_name, (sql, put))], ["shop/web (Pod)", "key"])
+        for _ in range(ROUNDS):
+            entry, found = corrupt(rng, rng.choice([sql, put])), node("a", [], applied=0)
+            row = {"index": 1, "header": entry[: writes.HEADER.size], "data": entry}
+            found.session.rows = lambda query, *_, row=row: [] if "array_agg" in query else [row]
+            writes.read_log(found.session, found.data)
+            self.assertIsInstance(writes.names(found.session, found.data, {1})[1][0], str)
+            recover.describe_member(found)
+
+    def test_pem_files(self):
+        rng = random.Random(SEED)
+        source = Path(os.environ["CA_DIRECTORY"])
+        texts = [(source / name).read_bytes() for name in ("ca.crt", "ca.key")]
+        with tempfile.NamedTemporaryFile() as file:
+            path = Path(file.name)
+            for _ in range(ROUNDS // 2):
+                text = bytearray(rng.choice(texts) + rng.choice([b"", *texts]))
+                for _ in range(rng.randint(1, 3)):
+                    text[rng.randrange(len(text))] = rng.choice(b"ABCQgw0/+=-\n")
+                path.write_bytes(corrupt(rng, text) if rng.random() < 0.2 else text)
+                self.assertNotIn(b"PRIVATE KEY", pem.public_part(path.read_bytes()))
+                with suppress(CommandError):
+                    pem.encode([each for each in pem.read_certificates(path) if pem.expiry(each)])
+                with suppress(CommandError):
+                    pem.encode_key(pem.read_key(path))
+
+
+if __name__ == "__main__":
+    unittest.main()
