@@ -229,9 +229,21 @@ has_heard_all(const Round *round)
 	return true;
 }
 
+static bool
+has_disagreement(const Round *round)
+{
+	for (uint32 i = 1; i < round->n_heard; i++)
+	{
+		if (round->heard[i].chain != round->heard[0].chain)
+			return true;
+	}
+	return false;
+}
+
 /*
  * Tell where we are.  If nothing was applied since, those that did not answer
- * are asked again.
+ * are asked again.  So are all while they disagree: an idle cluster has no further
+ * round, and the member that differs may have missed a value of the majority.
  */
 static void
 open_round(uint64 applied_index, uint64 now_ms)
@@ -242,7 +254,7 @@ open_round(uint64 applied_index, uint64 now_ms)
 		return;
 	divergence.opened_ms = now_ms;
 	round = round_at(applied_index);
-	if (round != NULL && round->said && !has_heard_all(round) &&
+	if (round != NULL && round->said && (!has_heard_all(round) || has_disagreement(round)) &&
 		heard_from(round, this_node.id) != NULL)
 		tell_all(round);
 }
@@ -264,12 +276,9 @@ divergence_received(const Message *message, uint64 leader)
 		return;
 	mine = heard_from(round, this_node.id);
 	if (note_value(round, from, message->digest))
-	{
-		/* It may have been down when we told ours, and an idle cluster has no further round. */
-		if (mine != NULL && mine->chain != message->digest)
-			tell(from, round->index, mine->chain);
 		compare_round(round);
-	}
+	else if (mine != NULL && from == leader && has_disagreement(round))
+		tell_all(round);
 	else if (mine != NULL && from == leader)
 		tell(from, round->index, mine->chain);
 }
