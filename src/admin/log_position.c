@@ -105,7 +105,9 @@ has_other_entry(const LogPosition *log, const LogPosition *other)
 bool
 log_position_lacks_write(const LogPosition *log, const LogPosition *other)
 {
-	return log->last_index < other->write_index || has_other_entry(log, other);
+	/* A corrupt log can end before the entries that were applied from it. */
+	return Max(log->last_index, log->applied_index) < other->write_index ||
+		has_other_entry(log, other);
 }
 
 /* An entry that is not applied may still be replaced, so it proves nothing by itself. */
