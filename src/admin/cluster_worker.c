@@ -28,9 +28,6 @@
 #define RETRY_STEP_MS	100
 #define MAX_RETRY_MS	2000
 
-/* How soon to meet members again that are not in good contact. */
-#define MEET_AGAIN_MS	3000
-
 extern PGDLLEXPORT void store_cluster_main(Datum arg);
 
 /* Show an error in store.status, and log it unless it is the same as last time. */
@@ -76,10 +73,10 @@ try_joining(MemoryContext context)
 static void
 check_cluster(void)
 {
-	bool		has_met;
+	long		again_ms;
 
 	worker_begin("meeting members");
-	has_met = release_installed() >= RELEASE_0_3 && rivals_check();
+	again_ms = release_installed() >= RELEASE_0_3 ? rivals_check() : -1;
 	worker_commit();
 	if (standing_published() == STANDING_JOINED)
 	{
@@ -87,8 +84,8 @@ check_cluster(void)
 		member_check_run();
 		worker_commit();
 	}
-	if (has_met && pg_atomic_read_u64(&progress->check_due_ms) > monotonic_ms() + MEET_AGAIN_MS)
-		pg_atomic_write_u64(&progress->check_due_ms, monotonic_ms() + MEET_AGAIN_MS);
+	if (again_ms >= 0 && pg_atomic_read_u64(&progress->check_due_ms) > monotonic_ms() + again_ms)
+		pg_atomic_write_u64(&progress->check_due_ms, monotonic_ms() + again_ms);
 }
 
 void

@@ -13,7 +13,8 @@
  *
  * Second founding.  A new one-member cluster stops when a cluster with a leader
  * claims its address.  A stray member has no leader, and a restored, grown or old
- * cluster does not yield.  bootstrap.c avoids most such foundings.
+ * cluster does not yield.  bootstrap.c avoids most such foundings.  A recovered cluster
+ * also claims the addresses of the declared members that it has not rebuilt yet.
  *
  * Second recovery.  A successor retires its predecessor by refusing its messages
  * (replication/message_check.c).  Two successors of one cluster exchange none, but
@@ -50,6 +51,10 @@ STORE_FUNCTION(store_raft_meet);
 #define PROBATION_SECONDS	3600
 
 #define MEET_TIMEOUT_MS		2000
+#define MEET_AGAIN_MS		3000
+
+/* The raft worker does not call a node that is only declared, so meetings must be as frequent. */
+#define CALL_AGAIN_MS		(CALL_INTERVAL_MS / 2)
 
 #define COMPARE_HINT	"\"storectl recover\" compares the members, and shows what each choice loses."
 
@@ -104,7 +109,11 @@ accept_claim(const NodeStatus *node, const pg_uuid_t *cluster_id, const char *na
 			 const char *claimant)
 {
 	if (strcmp(name, settings_node_name()) == 0 && conninfo_problem(claimant, false) == NULL)
+	{
 		callers_note_claim(claimant);
+		if (node->unjoined)
+			callers_note_call();
+	}
 
 	/* The lock is busy while this node joins a cluster. */
 	if (is_on_probation(node) && bootstrap_lock(false))
@@ -203,15 +212,14 @@ may_claim(const NodeStatus *node, const Member *member)
 	return member->role == RAFT_VOTER && node->leader != 0 && node->leader != member->id;
 }
 
-/* is_member: the address is in this node's membership, and not merely declared. */
 static Meeting
-meet(const NodeStatus *node, const Member *member, bool is_member)
+meet(const NodeStatus *node, const Member *member, bool claims)
 {
 	Meeting		meeting = {.member = member};
 	bool		is_readable = log_position_read(0, &meeting.ours);
 	const char *params[] = {
 		cluster_id_text(&node->cluster_id), node->name, settings_advertise(),
-		is_member && may_claim(node, member) ? member->name : "",
+		claims ? member->name : "",
 		psprintf(UINT64_FORMAT, is_readable ? meeting.ours.write_index : 0)
 	};
 	ErrorData  *error = NULL;
@@ -299,15 +307,17 @@ must_yield_to_sibling(const NodeStatus *node, const Meeting *other, uint32 n_dec
 		cluster_id_succeeds(&other->cluster_id, &node->cluster_id);
 }
 
-/* Look for another recovery at the declared addresses.  False: there is no need to. */
+/* Meet the declared members that a recovery has left out.  False: there are none. */
 static bool
-check_siblings(NodeStatus *node)
+check_absent(NodeStatus *node)
 {
 	Membership *declared = bootstrap_declared_membership();
 	const Member *self = membership_find_name(declared, node->name);
+	bool		is_minority = 2 * count_voters(node) <= declared->n_members;
+	bool		has_met = false;
 
 	if (!takes_part(node) || !cluster_id_is_recovered(&node->cluster_id) ||
-		2 * count_voters(node) > declared->n_members ||
+		(!is_minority && node->state != RAFT_LEADER) ||
 		self == NULL || strcmp(self->conninfo, settings_advertise()) != 0)
 		return false;
 	for (uint32 i = 0; i < declared->n_members; i++)
@@ -317,13 +327,14 @@ check_siblings(NodeStatus *node)
 
 		if (cluster_find(node, 0, member->name) != NULL)
 			continue;
-		other = meet(node, member, false);
-		if (!must_yield_to_sibling(node, &other, declared->n_members))
+		has_met = true;
+		other = meet(node, member, node->leader != 0);
+		if (!is_minority || !must_yield_to_sibling(node, &other, declared->n_members))
 			continue;
 		retire(node, &other);
 		break;
 	}
-	return true;
+	return has_met;
 }
 
 /* An idle connection between followers stays open when one of them detaches. */
@@ -335,7 +346,7 @@ is_in_good_contact(const NodeStatus *node, const MemberStatus *member)
 		!callers_had_trouble();
 }
 
-bool
+long
 rivals_check(void)
 {
 	NodeStatus *node = status_copy();
@@ -344,9 +355,9 @@ rivals_check(void)
 	StringInfoData forked;
 
 	if (!node->running || node->unjoined || node->removed)
-		return false;
+		return -1;
 	if (!check_address(node, self != NULL ? self->member.conninfo : NULL))
-		return true;
+		return MEET_AGAIN_MS;
 
 	initStringInfo(&forked);
 	for (uint32 i = 0; i < node->n_members; i++)
@@ -357,19 +368,21 @@ rivals_check(void)
 		if (member == self || is_in_good_contact(node, member))
 			continue;
 		has_met = true;
-		other = meet(node, &member->member, true);
+		other = meet(node, &member->member, may_claim(node, &member->member));
 		if (stop_for_successor(node, &other))
-			return true;
+			return MEET_AGAIN_MS;
 		if (other.is_compared && log_position_has_forked(&other.ours, &other.theirs))
 			appendStringInfo(&forked, "%s\"%s\"", forked.len > 0 ? ", " : "", member->member.name);
 		if ((other.is_too_old || (is_same_cluster(node, &other) && other.takes_part)) &&
 			!check_address(node, other.our_address))
-			return true;
+			return MEET_AGAIN_MS;
 	}
 	status_set_problem(PROBLEM_FORK, forked.len == 0 ? NULL :
 					   psprintf("the history of this member has forked from that of %s:"
 								" choose a side with \"storectl recover\"", forked.data));
-	return check_siblings(node) || has_met;
+	if (check_absent(node))
+		return CALL_AGAIN_MS;
+	return has_met ? MEET_AGAIN_MS : -1;
 }
 
 /* ------------------------------------------------------------------------
@@ -414,7 +427,7 @@ rivals_check_recovery(void)
 
 		if (member->id == node->node_id)
 			continue;
-		other = meet(node, member, true);
+		other = meet(node, member, false);
 		if (!is_same_cluster(node, &other))
 			continue;
 

@@ -15,8 +15,11 @@
 #include "common/store.h"
 #include "ipc/node_status.h"
 
-/* Meet the members that are not in good contact, and act on what they are.  False: none. */
-extern bool rivals_check(void);
+/*
+ * Meet the members that are not in good contact, and act on what they are.  Returns the
+ * milliseconds until that is due again, or -1 if there were none.
+ */
+extern long rivals_check(void);
 
 /* Raise an error if a new cluster on this node would lose writes or retire a working cluster. */
 extern void rivals_check_recovery(void);

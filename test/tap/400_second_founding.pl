@@ -128,4 +128,15 @@ ok( $first->poll_query_until('postgres',
 		"SELECT cluster_id = '$cluster_id' AND state = 'follower' FROM store.status"),
 	'a second cluster without data gives way, and its node joins');
 
+# After a recovery, the wiped node is only declared.
+put($_, 'last') for $cluster->nodes;
+$_->stop for $first, $others[1];
+my $recover = 'SELECT store.recover_without_quorum(cluster_id) FROM store.status';
+StoreCluster::poll('a recovery', sub { !$others[0]->psql('postgres', $recover) });
+$cluster_id = $cluster->status($others[0], 'cluster_id');
+start_wiped();
+ok( $first->poll_query_until('postgres',
+		"SELECT cluster_id = '$cluster_id' AND state = 'follower' FROM store.status"),
+	'a recovered cluster claims a member that it has not rebuilt');
+
 done_testing();
