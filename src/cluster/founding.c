@@ -290,6 +290,24 @@ add_history_loss(char *loss, const char *damage)
 	return loss == NULL ? pstrdup(lost) : psprintf("%s %s", loss, lost);
 }
 
+/* The new cluster gets a new digest, so nothing later would notice missing rows. */
+static void
+check_digest(void *arg)
+{
+	AppliedPosition position = state_machine_position(GetActiveSnapshot());
+
+	*(bool *) arg = position.index != 0 && position.digest != state_machine_tables_digest();
+}
+
+static char *
+add_corruption(char *loss)
+{
+	const char *text = "Objects or keys may be missing or altered: the tables did not match the applied log entries.";
+
+	ereport(LOG, (errmsg("founding a cluster from corrupt tables"), errdetail_internal("%s", text)));
+	return loss == NULL ? pstrdup(text) : psprintf("%s %s", loss, text);
+}
+
 static void
 found_cluster(const FormerMember *former, uint64 applied)
 {
@@ -297,10 +315,14 @@ found_cluster(const FormerMember *former, uint64 applied)
 	Answer		answer = {.kind = ANSWER_INDEX};
 	const char *history_damage = NULL;
 	const char *problem;
+	bool		is_corrupt = false;
 
 	founding.kept = (KeptHistory) {0};
 	if (founding.snapshot[0] == '\0')
+	{
 		history_damage = keep_history();
+		(void) worker_try("checking the resources", check_digest, &is_corrupt);
+	}
 	worker_begin("founding a new cluster");
 	founding.limitation = history_jump_limitation();
 	founding_describe_cluster(next);
@@ -338,6 +360,8 @@ found_cluster(const FormerMember *former, uint64 applied)
 	status_set_problem(PROBLEM_FORK, NULL);
 	answer.index = next->base_index;
 	answer.data = add_history_loss(describe_loss(former, applied), history_damage);
+	if (is_corrupt)
+		answer.data = add_corruption(answer.data);
 	if (answer.data != NULL)
 		answer.length = strlen(answer.data) + 1;
 	request_answer(&founding.request, &answer);

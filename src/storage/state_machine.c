@@ -348,6 +348,14 @@ state_machine_auxiliary_digest(Snapshot snapshot)
 	return sum;
 }
 
+uint64
+state_machine_tables_digest(void)
+{
+	return state_machine_table_digest("resources", NULL, state_machine_row_digest) +
+		state_machine_table_digest("keys", NULL, key_store_row_digest) +
+		state_machine_auxiliary_digest(SnapshotSelf);
+}
+
 void
 state_machine_jump(uint64 index, const KeptHistory *kept)
 {
@@ -357,9 +365,7 @@ state_machine_jump(uint64 index, const KeptHistory *kept)
 
 	/* This also takes the leases out of the digest until the next command. */
 	position.floor = history_jump_add(index, kept);
-	position.digest = state_machine_table_digest("resources", NULL, state_machine_row_digest) +
-		state_machine_table_digest("keys", NULL, key_store_row_digest) +
-		state_machine_auxiliary_digest(SnapshotSelf);
+	position.digest = state_machine_tables_digest();
 	position.key_revision = position.key_floor = index;
 	state_machine_move_to(&position);
 }

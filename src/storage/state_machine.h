@@ -140,6 +140,9 @@ extern void state_machine_forget_applied(void);
 struct KeptHistory;
 extern void state_machine_jump(uint64 index, const struct KeptHistory *kept);
 
+/* Compute AppliedPosition.digest from all rows, under the same conditions. */
+extern uint64 state_machine_tables_digest(void);
+
 /* Apply the protocol version that a membership entry announces. */
 extern void state_machine_apply_version(int version);
 

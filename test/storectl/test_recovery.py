@@ -77,6 +77,19 @@ class Choice(unittest.TestCase):
         differing = node("a", [1, 2], state="detached", problem="its state differs")
         self.assertEqual(make(differing, node("b", [1, 2])).source.name, "b")
 
+    def test_corrupt_member_is_the_last_resort(self):
+        corrupt = node("a", [1, 2])
+        corrupt.corruption = "rows are missing"
+        self.assertEqual(make(corrupt, node("b", [1, 2])).source.name, "b")
+        self.refuses("is corrupt", corrupt, node("b", [1, 2]), source="a")
+        self.refuses("each choice may lose", corrupt, node("b", [1]))
+        self.refuses("each choice may lose", corrupt)
+        self.assertEqual(make(corrupt, node("b", [1]), source="a").source, corrupt)
+        self.assertRegex(plan.loss(corrupt, corrupt).doubt, "may have lost objects")
+
+    def test_history_with_a_gap_is_not_chosen(self):
+        self.assertEqual(make(node("a", [1, None, 3]), node("b", [1, 2, 3])).source.name, "b")
+
     def test_unreadable_member_may_have_more(self):
         self.refuses("incomplete", node("a", [1, 2]), node("b", [1], errors=["bad page"]))
 

@@ -226,6 +226,19 @@ fails([ 'init', "$top/former b", '-D', $data{b}, '--yes' ], 1, qr/former address
 is(decode_json(slurp_file("$certs/kube/cluster.json"))->{cluster_id},
 	$status->[0]{cluster_id}, 'the directories record the cluster');
 
+# Its data directory is copied to another machine.
+crash('b');
+system_or_bail('cp', '-RPp', $data{b}, "$data{b} copy");
+$data{b} .= ' copy';
+$port{b} = PostgreSQL::Test::Cluster::get_free_port();
+$move[-1] = "b=127.0.0.1:$port{b}:$etcd_port{b}";
+StoreCluster::poll('a leader', sub { sql('a', 'SELECT store.barrier()') =~ /^\d+$/ });
+fails([@move], 4, qr/out of service/, 'an unfinished move of a stopped member is no success');
+fails(init('b', '--yes'), 1, qr/repeat "storectl member move"/, 'the copy starts detached');
+fails([@move], 5, qr/writes can be lost/, 'resuming a copy needs a confirmation');
+like(succeeds([ @move, '--yes' ], 'move the copy'), qr/is ready/, 'the copy is a voter');
+is(sql('b', 'SELECT node_id FROM store.status'), $node_id, 'it has kept its identity');
+
 # Member c moves to the address that d had.
 crash('c');
 rmtree($data{c});

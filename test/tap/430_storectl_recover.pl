@@ -1,4 +1,4 @@
-# storectl recover after quorum loss, with a returning member, and with a forked history.
+# storectl recover after quorum loss, with a returning member, a forked history and a corrupt table.
 
 use strict;
 use warnings;
@@ -11,7 +11,7 @@ use PostgreSQL::Test::Cluster;
 use PostgreSQL::Test::Utils;
 use StoreCluster;
 use Storectl qw(capture succeeds fails);
-use StorectlGuards qw(refuses);
+use StorectlGuards qw(refuses overwrite);
 use Test::More;
 
 my $top = PostgreSQL::Test::Utils::tempdir_short;
@@ -47,7 +47,7 @@ sub put
 	return sql('a', 'SELECT store.put(' . StoreCluster::configmap($name, 1) . ')');
 }
 
-sub cluster_of { my ($name) = @_; return sql($name, 'SELECT cluster_id FROM store.status') }
+sub cluster_of { my ($name) = @_; return sql($name, 'SELECT cluster_id FROM store.raft_state') }
 
 succeeds([ 'certs', '-d', "$top/certs",
 		map { "$_=127.0.0.1:$port{$_}:" . PostgreSQL::Test::Cluster::get_free_port() } @names ],
@@ -75,7 +75,7 @@ is(sql('a', $CHANGES), $changes, 'the history is unchanged');
 put('third');
 
 start('c');
-$out = refuses(sub { cluster_of('a') . sql('c', 'SELECT cluster_id FROM store.raft_state') },
+$out = refuses(sub { cluster_of('a') . cluster_of('c') },
 	[ @recover, qw(--yes --from c) ], 1, qr/serves clients, and is not replaced/,
 	'a serving cluster');
 like($out, qr/--from c loses 2 acknowledged.*second.*third/s, 'the lost writes are named');
@@ -94,5 +94,31 @@ start($_) for qw(a c);
 $out = refuses(sub { sql('a', 'SELECT count(*) FROM store.resources') . cluster_of('b') },
 	[ @recover, '--yes' ], 1, qr/--from/, 'separate clusters need a choice');
 like($out, qr/--from a loses 1 acknowledged[^\n]*\n[^\n]*fork/, 'the write of the fork is named');
+
+# All members come back from copies, and a page of one table is empty on the first.
+succeeds([ @recover, qw(--yes --from a) ], 'the chosen side is kept');
+my $count = 'SELECT count(*) FROM store.resources';
+sql($_, 'SELECT store.barrier(); CHECKPOINT') for @names;
+my $table = sql('a', q{SELECT pg_relation_filepath('store.resources')});
+capture(qw(pg_ctl stop -D), "$top/$_") for @names;
+overwrite("$top/a/$table", "\0" x 8192);
+start('a');
+is(sql('a', $count), 0, 'the member has lost its objects');
+$out = fails([ @recover, '--yes' ], 1, qr/each choice may lose/, 'a corrupt survivor needs --from');
+like($out, qr/"a" is corrupt/, 'it is called corrupt');
+sql('a', 'SELECT store.detach(cluster_id) FROM store.status');
+start('b');
+refuses(sub { sql('b', $count) }, [ @recover, qw(--yes --from a) ],
+	1, qr/"a" is corrupt.*--from b/s, 'a corrupt member does not replace a sound one');
+fails([ @recover, '--yes' ], 4, qr/founding a new cluster on "b"/, 'the sound member is chosen');
+is(sql('a', $count), 3, 'the objects are back');
+
+sql('a', 'SELECT store.detach(cluster_id) FROM store.status');
+$table = sql('a', q{SELECT pg_relation_filepath('store.resources')});
+capture(qw(pg_ctl stop -D), "$top/$_") for qw(a b);
+overwrite("$top/a/$table", "\0" x 8192);
+start('a');
+fails([ @recover, qw(--yes --from a) ], 4, qr/WARNING.*may be missing or altered/s,
+	'the server warns when the only member left is corrupt');
 
 done_testing();

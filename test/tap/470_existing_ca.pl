@@ -85,9 +85,13 @@ is(openssl(qw(x509 -noout -enddate -in), "$sub/a/server.crt"),
 	openssl(qw(x509 -noout -enddate -in), "$root/ca.crt"), 'certificates end with their chain');
 
 my $expired = make_ca("$top/expired");
+succeeds(certs($expired), 'a CA that is about to expire');
 overwrite("$expired/ca.crt", openssl(qw(x509 -days -1 -in), "$expired/ca.crt",
 	'-key', "$expired/ca.key"));
-is_refused($expired, 'an expired CA', qr/"CN=expired" expired on/);
+is_refused($expired, 'an expired CA', qr/"CN=expired" expired on/, '--renew');
+like(succeeds(certs($expired, qw(--rotate-ca trust)), 'following the hint'),
+	qr/certificates of the new CA/, 'no step waits for members that have an expired CA');
+is(invalid_certificates($expired), '', 'the certificates can be installed');
 is_refused(make_ca("$top/leaf", extensions => ['basicConstraints=CA:false']),
 	'a certificate that is no CA', qr/cannot issue.*invalid CA/);
 is_refused(make_ca("$top/servers", extensions => ['extendedKeyUsage=serverAuth']),

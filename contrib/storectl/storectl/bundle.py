@@ -25,6 +25,7 @@ PASSWORD_GROUP = "store_password_users"
 
 DESCRIPTION = "cluster.json"
 MEMBER_FILES = ("ca.crt", "client.key", "client.crt", "server.key", "server.crt", DESCRIPTION)
+OUTDATED_DIRECTORY = "If the CA was rotated, copy the current certificate directory here."
 MEMBER_SYNTAX = "[NAME=]HOST[:PORT[:ETCD_PORT]]"
 NAME = re.compile(r"\w[\w.-]{0,62}", re.ASCII)
 HOST_NAME = re.compile(r"\w[\w-]{0,62}(\.\w[\w-]{0,62})*", re.ASCII)

@@ -223,6 +223,10 @@ class Diagnosis:
             message = "a majority of the voters runs, but has no leader"
             advice = "If this lasts, check the network between them, and store.members.last_error."
             yield Finding(self.reference.name, "no leader", message, advice=advice)
+        elif standbys := [node for node in self.survey.nodes if node.facts["is_standby"]]:
+            advice = f"To recover from it, call pg_promote() there, and run: {recover}"
+            for node in standbys:
+                yield Finding(node.name, "no leader", f'"{node.name}" is a standby', advice=advice)
         elif not any(node.facts["cluster_id"] for node in self.survey.nodes):
             message = "no server that responds has joined a cluster"
             advice = "A new cluster forms when all its members run."
@@ -269,6 +273,9 @@ class Diagnosis:
                     f' "{name}" has. To compare the two first: {self.commands.here("recover")}'
                 )
                 yield Finding(name, "second cluster", message, self.admission(place), None, advice)
+            elif node.facts["is_standby"]:
+                advice = "Promote it with pg_promote() to rebuild it, or stop it."
+                yield Finding(name, "missing voter", f'"{name}" is a standby', advice=advice)
             elif node.facts["state"] == "starting":
                 # It has not been compared with the others, and may hold writes that they lack.
                 advice = "If this lasts, see its server log."

@@ -25,6 +25,7 @@ ROLES = {
     CERTIFICATE_GROUP: "NOLOGIN",
     PASSWORD_GROUP: "NOLOGIN",
 }
+COPIED = "its data directory was copied"
 VOTER_STATES = ("leader", "follower", "candidate")
 
 
@@ -32,6 +33,11 @@ def not_ready(session: Session) -> str | None:
     status = session.status()
     if status["state"] == "detached":
         hint = f'Rebuild it with "storectl member replace {status["name"]}".'
+        if COPIED in (status["problem"] or ""):
+            hint += (
+                ' If you are moving it, repeat "storectl member move" instead.'
+                ' If the cluster is gone, run "storectl recover".'
+            )
         raise CommandError(status["problem"] or status["message"], hint)
     if status["status"] != "CRITICAL" and status["state"] in VOTER_STATES:
         return None

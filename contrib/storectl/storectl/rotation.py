@@ -11,6 +11,7 @@ ca.crt and ca.key match at all times, so other commands need not know of a rotat
 """
 
 import time
+from datetime import UTC, datetime
 from pathlib import Path
 
 from storectl import handshake, issuing, pem, pki
@@ -85,6 +86,11 @@ class Rotation:
         for name, content in files.items():
             write_file(self.state / name, content)
         self.enter("trust")
+
+    def has_expired(self) -> bool:
+        """Tell whether the old CA has expired, so that members accept no new connection."""
+        now = datetime.now(UTC)
+        return all(pem.expiry(ca) < now for ca in pem.read_certificates(self.state / "old.crt"))
 
     def shares_root(self) -> bool:
         """Tell whether the chain of the new CA also vouches for the old one."""

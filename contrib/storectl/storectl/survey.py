@@ -32,6 +32,7 @@ FACTS = """
     SELECT extversion AS version, pg_database_size(current_database()) AS size_bytes,
         split_part(current_setting('server_version'), ' ', 1) AS postgresql,
         current_setting('store.initial_cluster', true) AS declared,
+        pg_is_in_recovery() AS is_standby, current_setting('store.node_name', true) AS node_name,
         (extract(epoch FROM pg_postmaster_start_time()), current_setting('port'))::text AS instance
     FROM pg_extension WHERE extname = 'store'
 """
@@ -163,6 +164,8 @@ class Survey:
         extend()
         session.rows("SET statement_timeout = '30s'")
         facts = session.status() | session.rows(FACTS)[0]
+        if facts["is_standby"]:
+            facts |= {"state": "standby", "name": facts["node_name"]}
         extend()
         if facts["version"] != "0.1":
             facts |= session.rows(CERTIFICATES)[0]

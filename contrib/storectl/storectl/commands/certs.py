@@ -94,6 +94,9 @@ def start(rotation: Rotation, options: Namespace) -> None:
         raise CommandError("a rotation to another CA is in progress", hint)
     else:
         rotation.write()
+    if rotation.step == "trust" and rotation.has_expired():
+        # Members could neither install nor prove this step, and have nothing to lose by the next.
+        rotation.enter("reissue")
 
 
 def rotate(options: Namespace) -> Exit:

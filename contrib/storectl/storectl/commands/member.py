@@ -24,6 +24,7 @@ from storectl import access, arguments, issuing, member_list, rebuilding, record
 from storectl.bundle import MEMBER_SYNTAX, Bundle, Member
 from storectl.cluster_id import succeeds
 from storectl.database import Session, connect, describe
+from storectl.enrollment import COPIED
 from storectl.errors import CommandError, Exit
 from storectl.member_list import Address, declare
 from storectl.output import confirm, printable, report, wait_for, warn
@@ -284,17 +285,43 @@ def replace(options: Namespace) -> Exit:
     return change.finish(target, rebuild=True)
 
 
+def resume_copy(change: Change, target: Session, member: Member) -> None:
+    """A data directory that was copied to the new machine starts detached."""
+    assert change.current
+    status = target.status()
+    if status["node_id"] != change.current["node_id"] or COPIED not in (status["problem"] or ""):
+        return
+    if not change.is_at(member) and change.is_healthy():
+        hint = "Stop the old server, copy its data directory again, and repeat the move."
+        raise CommandError(f'"{member.name}" still runs at its old address', hint)
+    confirm(
+        change.options,
+        f'The copy resumes as member "{member.name}". Acknowledged writes can be lost if the'
+        " original has run since the copy was made, or ever runs again.",
+    )
+    target.run_long("resuming the copy", "SELECT store.keep_identity()")
+
+
+def not_moved(change: Change, target: Session, member: Member) -> str | None:
+    if reason := rebuilding.not_a_voter(change.session, target):
+        return reason
+    if member_list.actual(change.session).get(member.name) != (member.host, member.port):
+        return f"the other members have not reached {member.entry} yet"
+    return None
+
+
 def move(options: Namespace) -> Exit:
     """Give a member another address, and keep its data."""
     member = Member.parse(options.member)
     change = Change(options, member.name)
     if change.current is None:
         raise CommandError(f'"{member.name}" is not a member', 'Use "storectl member add".')
-    target = change.reach(member) if change.is_at(member) else None
-    if target and not change.other_cluster(target):
+    target = change.reach(member) if options.certs or change.is_at(member) else None
+    if target and target.has_extension() and not change.other_cluster(target):
+        resume_copy(change, target, member)
         advertised = target.value("SHOW store.etcd_advertise")
         if not change.authority or advertised == member.etcd_url:
-            wait_for(lambda: rebuilding.not_a_voter(change.session, target), options.timeout)
+            wait_for(lambda: not_moved(change, target, member), options.timeout)
             change.record(member)
             return change.conclude(is_ready=True)
     if change.authority is None:
@@ -302,7 +329,11 @@ def move(options: Namespace) -> Exit:
         raise CommandError("the member needs a certificate for its new address", hint)
     # The members' lists change only after the new address has proved to work.
     issuing.issue(issuing.Request(change.authority, members=[member]))
-    return change.conclude(is_ready=False, then=" Then repeat this command.")
+    change.conclude(is_ready=False, then=" Then repeat this command.")
+    if not change.is_healthy():
+        warn(f'"{member.name}" is out of service until then')
+        return Exit.DEGRADED
+    return Exit.OK
 
 
 def sync(options: Namespace) -> Exit:

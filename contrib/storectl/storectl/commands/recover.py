@@ -58,8 +58,8 @@ def describe_choice(source: Node, found: Survey) -> Row:
             row = {"revision": index, "names": names, "applied": index not in node.data.unapplied}
             if row["applied"] or (index, node.data.times[index]) not in lost:
                 lost[index, node.data.times[index]] = row
-        if loss.doubt:
-            doubts.append(f'"{node.name}" may have more, because {loss.doubt}')
+        if loss.doubt and loss.doubt not in doubts:
+            doubts.append(loss.doubt)
     rows = sorted(lost.values(), key=lambda row: row["revision"])
     return {"from": source.name, "lost": rows, "doubts": doubts}
 
@@ -84,7 +84,7 @@ def show(found: Survey, result: Row, options: Namespace) -> None:
     lines = [Table().format([HEADER, *([*row.values()] for row in result["members"])]), ""]
     lines += map(format_choice, result["choices"])
     lines += [printable(f'"{n}" is unreachable: {why}') for n, why in found.failures.items()]
-    if found.failures and not any(node.serves for node in found.nodes):
+    if found.failures and found.nodes and not any(node.serves for node in found.nodes):
         lines.append(printable(f"Writes known only to {', '.join(found.failures)} are lost."))
     (progress if options.json else print_lines)("\n".join(lines))
 

@@ -15,7 +15,8 @@ from dataclasses import asdict
 from psycopg2.extensions import parse_dsn
 
 from storectl import arguments
-from storectl.database import Row, is_unavailable
+from storectl.bundle import OUTDATED_DIRECTORY
+from storectl.database import Row, is_unavailable, learn_cluster_id
 from storectl.diagnosis import Commands, Diagnosis, Finding, Place
 from storectl.errors import CommandError, Exit
 from storectl.output import Table, printable, progress, report
@@ -61,6 +62,8 @@ def check_answered(survey: Survey, commands: Commands) -> None:
         reasons = (f"\n{name}: {survey.probes[a].reason}" for name, a in survey.listed.items())
         message = "could not connect to any member:" + "".join(reasons)
         hint = f"Start the members, on each machine as with: {commands.init('NAME')}"
+        if any("SSL" in probe.reason for probe in probes):
+            hint = OUTDATED_DIRECTORY
     if any(probe.expired for probe in probes):
         hint = (
             f"Run {commands.certificates('--renew')}, copy each directory to its member or client,"
@@ -73,6 +76,7 @@ def describe_place(place: Place, survey: Survey, findings: list[Finding]) -> Row
     facts = place.node.facts if place.node else {}
     row: Row = {"name": place.name, "address": str(place.address)}
     row |= {field: facts.get(field) for field in FIELDS}
+    row["has_expired"] = bool(facts.get("has_expired") or (place.probe and place.probe.expired))
     own = [finding for finding in findings if finding.member == place.name]
     if place.probe:
         state = "unknown" if getattr(place.probe.error, "pgcode", None) else "unreachable"
@@ -87,10 +91,11 @@ def describe_place(place: Place, survey: Survey, findings: list[Finding]) -> Row
 
 
 def cells(row: Row) -> list[object]:
+    expiry = row["certificate_expiry"] and row["certificate_expiry"].partition("T")[0]
     return [
         *(row[key] for key in ("name", "address", "state", "health", "lag", "version")),
         row["size_bytes"] and f"{row['size_bytes'] / 2**20:.0f} MB",
-        row["certificate_expiry"] and row["certificate_expiry"].partition("T")[0],
+        "expired" if row["has_expired"] else expiry,
         row["postgresql"],
         row["problems"] and " ".join(row["problems"].split()),
     ]
@@ -122,5 +127,9 @@ def run(options: Namespace) -> Exit:
     print_findings(findings)
     health = {row["health"] for row in rows}
     if health == {"OK"} and not findings:
+        if survey.bundle and survey.bundle.cluster_id is None:
+            learn_cluster_id(survey.bundle, diagnosis.reference.session, diagnosis.cluster_id)
         return Exit.OK
-    return Exit.DEGRADED if health & {"OK", "WARNING"} else Exit.UNAVAILABLE
+    # A standby is healthy too, but serves nothing.
+    serves = any(node.facts["status"] != "CRITICAL" for node in diagnosis.active)
+    return Exit.DEGRADED if serves else Exit.UNAVAILABLE

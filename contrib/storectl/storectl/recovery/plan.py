@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from storectl.bundle import host_and_port
+from storectl.bundle import OUTDATED_DIRECTORY, host_and_port
 from storectl.cluster_id import succeeds
 from storectl.errors import CommandError, Exit
 from storectl.member_list import Address
@@ -37,6 +37,10 @@ def loss(source: Node, node: Node) -> writes.Loss:
         reach = max((index for index in kept.times if index <= node.last_index), default=0)
     is_sound = not (source.has_problem("is damaged") or kept.errors)
     result = writes.compare(kept, node.data, reach, applies_log=is_sound)
+    if source.corruption:
+        result.doubt = f'"{source.name}" is corrupt, and may have lost objects: {source.corruption}'
+    elif result.doubt:
+        result.doubt = f'"{node.name}" may have more, because {result.doubt}'
     if follows(source, node):
         # The cluster goes on writing while its members are read.
         bound = min(node.status["applied_index"], kept.applied)
@@ -74,9 +78,9 @@ def choose(survey: Survey, candidates: list[Node]) -> Node:
         return node.serves, is_intended, not node.has_problem("is damaged"), node.last_index
 
     for source in sorted(candidates, key=rank, reverse=True):
-        if source.has_problem("its state differs") or (
-            not source.serves and any(node.serves for node in candidates)
-        ):
+        if source.corruption or source.has_problem("its state differs"):
+            continue
+        if not source.serves and any(node.serves for node in candidates):
             continue
         undecided = [n for n in candidates if not (follows(source, n) or is_accepted(source, n))]
         cluster_id = str(source.cluster_id)
@@ -92,7 +96,7 @@ def choose(survey: Survey, candidates: list[Node]) -> Node:
             return source
     if len({node.cluster_id for node in candidates}) > 1:
         raise CommandError("the members belong to separate clusters", hint)
-    raise CommandError("histories have forked or are incomplete: every choice may lose data", hint)
+    raise CommandError("histories are forked, corrupt or incomplete: each choice may lose data", hint)
 
 
 def find(name: str, candidates: list[Node]) -> Node:
@@ -105,12 +109,25 @@ def find(name: str, candidates: list[Node]) -> Node:
     return named[0]
 
 
+def refuse_corrupt(source: Node, candidates: list[Node]) -> None:
+    """No operator wants a corrupt member if a sound one has all of its writes."""
+    for other in candidates:
+        is_sound = not (other.corruption or other.has_problem("its state differs"))
+        if is_sound and other.cluster_id == source.cluster_id and not loss(other, source).indexes:
+            message = f'"{source.name}" is corrupt: {source.corruption}'
+            raise CommandError(message, f'Use "--from {other.name}", which has its writes.')
+
+
 def make(survey: Survey, name: str | None) -> Plan:
     candidates = [node for node in survey.nodes if node.cluster_id]
     if not candidates:
         hint = 'Start a member, restore a base backup, or see "storectl snapshot restore".'
+        if any("SSL" in reason for reason in survey.failures.values()):
+            hint = OUTDATED_DIRECTORY
         raise CommandError("no reachable member has data", hint, Exit.UNAVAILABLE)
     source = find(name, candidates) if name else choose(survey, candidates)
+    if source.corruption:
+        refuse_corrupt(source, candidates)
     lost = losses(source, survey)
     leaders = [node for node in lost if follows(source, node) and node.status["state"] == "leader"]
     serving = leaders if source.serves else [node for node in candidates if node.serves]

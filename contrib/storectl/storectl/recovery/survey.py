@@ -14,7 +14,7 @@ from psycopg2.extensions import parse_dsn
 
 from storectl import member_list
 from storectl.bundle import Bundle
-from storectl.database import ADDRESS_OPTIONS, Row, Session, connect, describe
+from storectl.database import ADDRESS_OPTIONS, Row, Session, connect, describe, is_unavailable
 from storectl.errors import CommandError, Exit
 from storectl.member_list import Address
 from storectl.output import wait_for
@@ -30,6 +30,17 @@ EARLIER_RUN = """
     FROM pg_stat_activity JOIN pg_roles AS r ON r.oid = usesysid
     WHERE rolsuper AND application_name = %s AND state = 'active' AND pid <> pg_backend_pid()
         AND query ~ '^SELECT store\\.'
+"""
+MISMATCH = "its resources do not match its applied log entries"
+CHECK_ACTIVE = f"""
+    SELECT '{MISMATCH}' FROM store.status,
+        store_internal.raft_digest(applied_index, compacted_revision)
+    WHERE NOT adds_up OR misfits > 0
+"""
+# A detached node verifies only itself.  "agrees" is null if it could not read its tables.
+CHECK_DETACHED = f"""
+    SELECT CASE WHEN agrees IS NULL THEN problem ELSE '{MISMATCH}' END FROM store.verify()
+    WHERE agrees IS NULL OR problem ~ '(do not match (its applied|their object))'
 """
 INTENT = """
     SELECT substr(entry, 19) FROM pg_db_role_setting, pg_database AS d, unnest(setconfig) AS entry
@@ -49,6 +60,7 @@ class Node:
     status: Row = field(default_factory=lambda: {"state": "unjoined", "problem": None})
     serves: bool = False
     data: writes.Writes = field(default_factory=writes.Writes)
+    corruption: str | None = None  # why its tables do not hold the writes that it has applied
 
     @property
     def cluster_id(self) -> str | None:
@@ -125,7 +137,7 @@ def probe(name: str, address: Address, shared: dict[str, str], timeout: float) -
     if (actual := session.value("SELECT current_setting('store.node_name', true)")) != name:
         return f'that server has store.node_name "{actual}"'
     if session.value("SELECT pg_is_in_recovery()"):
-        hint = "Wait until it has replayed its WAL and is promoted, or stop it."
+        hint = "When it has replayed the WAL that you want, call pg_promote() there. Or stop it."
         raise CommandError(f'"{name}" is a standby', hint, Exit.UNAVAILABLE)
     session.rows("SET store.read_consistency = local")
     wait_for(lambda: session.value(EARLIER_RUN, APPLICATION), timeout)
@@ -161,8 +173,29 @@ def may_elect(node: Node, nodes: list[Node]) -> bool:
     return bool(node.status["leader"]) or 2 * len(up) > len(voters)
 
 
-def read_writes(node: Node) -> None:
+def find_corruption(node: Node, timeout: float) -> str | None:
+    """Compare the rows with the node's own digest, which needs no quorum."""
+    problems: list[str] = []
+
+    def check() -> str | None:
+        node.read_status(timeout)
+        try:
+            problems.append(node.session.value(CHECK_ACTIVE if node.is_active else CHECK_DETACHED))
+        except psycopg2.Error as error:
+            if error.pgcode in ("40001", "55000"):  # it has compacted or detached meanwhile
+                return describe(error)
+            if is_unavailable(error):
+                raise
+            problems.append(describe(error))
+        return None
+
+    wait_for(check, timeout)
+    return problems[0]
+
+
+def read_writes(node: Node, timeout: float) -> None:
     if node.cluster_id:
+        node.corruption = find_corruption(node, timeout)
         node.data = writes.read(node.session)
 
 
@@ -188,7 +221,7 @@ def take(options: Namespace) -> Survey:
             if time.monotonic() > deadline or not any(may_elect(node, found) for node in found):
                 break
             time.sleep(0.2)
-        list(pool.map(read_writes, found))
+        list(pool.map(partial(read_writes, timeout=options.timeout), found))
     for node in found:
         failures.pop(node.name, None)
     return Survey(found, failures, listed if options.certs else {})

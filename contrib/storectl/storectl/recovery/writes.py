@@ -105,6 +105,12 @@ def read(session: Session) -> Writes:
     return writes
 
 
+def is_gap(kept: Writes, other: Writes, index: int) -> bool:
+    """Tell whether a write is in the other's history, and should be in the kept one too."""
+    is_recorded = other.times[index] is not None and index not in other.logged
+    return is_recorded and kept.floor < index <= kept.applied and kept.times.get(index) is None
+
+
 def compare(kept: Writes, other: Writes, reach: int, *, applies_log: bool) -> Loss:
     """Return the other's writes that are lost.  kept descends from its log up to index reach."""
     lost, unknown, confirmed = [], [], -1
@@ -128,6 +134,8 @@ def compare(kept: Writes, other: Writes, reach: int, *, applies_log: bool) -> Lo
     doubt = None
     if other.errors:
         doubt = f"not all of its writes could be read: {other.errors[0]}"
+    elif gaps := [index for index in other.times if is_gap(kept, other, index) and not lost]:
+        doubt = f"the chosen history lacks index {gaps[0]}"
     elif other.floor > reach:
         doubt = f"its history was compacted up to index {other.floor}"
     elif unknown and max(unknown) > confirmed:
