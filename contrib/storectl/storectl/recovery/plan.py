@@ -96,7 +96,8 @@ def choose(survey: Survey, candidates: list[Node]) -> Node:
             return source
     if len({node.cluster_id for node in candidates}) > 1:
         raise CommandError("the members belong to separate clusters", hint)
-    raise CommandError("histories are forked, corrupt or incomplete: each choice may lose data", hint)
+    message = "histories are forked, corrupt or incomplete: each choice may lose data"
+    raise CommandError(message, hint)
 
 
 def find(name: str, candidates: list[Node]) -> Node:
