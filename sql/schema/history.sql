@@ -65,7 +65,7 @@ BEGIN ATOMIC
 			origin, key, e.revision
 		FROM (SELECT *, store.decode(previous_value, previous_mod_revision, api_group,
 				kind_version, kind, namespace, name) AS object
-			FROM store.key_history WHERE kind IS NOT NULL) AS e
+			FROM store.key_history WHERE kind IS NOT NULL AND origin <> 'sql') AS e
 	) AS state
 	-- The subqueries evaluate an inlined argument once instead of for each row.
 	WHERE (SELECT store_internal.check_revision(revision, objects_at.kind))
@@ -152,7 +152,8 @@ BEGIN
 					e.kind_version, kind, namespace, name) AS object
 				WHERE value IS NOT NULL AND %1$s
 				GROUP BY origin, api_group, kind, namespace, name) AS pair
-			$query$, wanted || ' AND kind IS NOT NULL AND ($6 IS NULL OR origin = $6)')
+			$query$, wanted || ' AND kind IS NOT NULL AND origin <> ''sql'''
+				' AND ($6 IS NULL OR origin = $6)')
 		USING since, until, of_kind, of_namespace, of_name, of_origin;
 	END IF;
 END

@@ -1,4 +1,6 @@
 -- Kubernetes objects of all origins.  A row of store.keys is decoded only when its object is read.
+-- An API server's prefix begins with a slash, so a key under "sql/" is no object of one.  It is
+-- left out, because it would pass for a SQL resource.
 
 -- Leakproof: it reports a malformed value in its result, and raises no error about the content.
 CREATE OR REPLACE FUNCTION store.decode
@@ -27,7 +29,7 @@ CREATE OR REPLACE VIEW store.objects WITH (security_invoker) AS
 		store.decode(value, mod_revision, api_group, kind_version, kind, namespace, name),
 		uid, create_revision, mod_revision, generation, labels, NULL, origin, key
 	FROM store.keys
-	WHERE kind IS NOT NULL;
+	WHERE kind IS NOT NULL AND origin <> 'sql';
 COMMENT ON VIEW store.objects IS
 	'every Kubernetes object, written by SQL or by an API server';
 
@@ -51,7 +53,7 @@ CREATE OR REPLACE VIEW store.object_events WITH (security_invoker) AS
 			WHERE next.key = e.key AND next.revision > e.revision
 			ORDER BY next.revision LIMIT 1) AS n
 		ON k.key IS NULL AND NOT e.deleted
-	WHERE e.kind IS NOT NULL;
+	WHERE e.kind IS NOT NULL AND e.origin <> 'sql';
 COMMENT ON VIEW store.object_events IS
 	'the retained history of store.objects: each change, with the object after it';
 
@@ -67,7 +69,7 @@ CREATE OR REPLACE VIEW store.object_states WITH (security_invoker) AS
 			namespace, name),
 		NULL, at, ordinal, previous_mod_revision, origin
 	FROM store.key_events
-	WHERE kind IS NOT NULL;
+	WHERE kind IS NOT NULL AND origin <> 'sql';
 COMMENT ON VIEW store.object_states IS 'the state before each change in store.object_events';
 
 CREATE OR REPLACE FUNCTION store.quantity(quantity text)

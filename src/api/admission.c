@@ -536,6 +536,8 @@ attempt(const Command *command, bool whole, Answer *answer)
 	if (outcome.event == EVENT_DELETED)
 	{
 		/* its last finalizer goes: there is nothing to judge any more */
+		if (command->client_side)
+			proposal = proposal_of(command, base, stamp_as(outcome.after.object, base));
 		proposal.has_expected = true;
 		proposal.expected = current.resource_version;
 	}

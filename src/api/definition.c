@@ -13,6 +13,8 @@
  */
 #include "api/definition.h"
 
+#include "access/xlog.h"
+#include "access/xlogrecovery.h"
 #include "api/api.h"
 #include "api/lookup.h"
 #include "api/openapi.h"
@@ -26,6 +28,14 @@
 static MemoryContext cache_context = NULL;
 static HTAB *cache;
 
+/* A standby has no apply worker to report registrations, so any replayed record may be one. */
+static uint64
+last_registration(void)
+{
+	return RecoveryInProgress() ? GetXLogReplayRecPtr(NULL) :
+		pg_atomic_read_u64(&progress->registered_index);
+}
+
 /* Return the cache, empty if anything was registered or given up since the last call. */
 static HTAB *
 open_cache(void)
@@ -33,7 +43,7 @@ open_cache(void)
 	static uint64 as_of = 0;
 	static uint64 epoch = 0;
 	HASHCTL		control = {.keysize = KIND_NAME_SIZE, .entrysize = sizeof(KindRules)};
-	uint64		newest = pg_atomic_read_u64(&progress->registered_index);
+	uint64		newest = last_registration();
 
 	if (cache_context != NULL && as_of == newest &&
 		epoch == pg_atomic_read_u64(&progress->epoch))
@@ -136,7 +146,7 @@ definition_find(const ResourceKey *key)
 	MemoryContext caller;
 
 	/* then a write looks into no table, and waits for no lock of others on it */
-	if (pg_atomic_read_u64(&progress->registered_index) == 0)
+	if (last_registration() == 0)
 		return &none;
 	name = schema_name(key);
 	known = open_cache();

@@ -12,8 +12,10 @@
  */
 #include "api/admission.h"
 #include "api/api.h"
+#include "api/builtin_validation.h"
 #include "api/definition.h"
 #include "api/lookup.h"
+#include "api/objects.h"
 #include "api/row_builder.h"
 #include "api/write.h"
 
@@ -66,20 +68,23 @@ store_diff(PG_FUNCTION_ARGS)
 	Jsonb	   *current;
 	int			n_changes;
 
-	api_check_member("store.diff()");
-	command.body = api_body_argument(fcinfo, 0, "object");
-	patch_check(command.body, PATCH_APPLY);
-	object_check(command.body, &command.key);
+	if (store_read_consistency != READ_LOCAL)
+		api_check_member("store.diff()");
+	api_apply_argument(fcinfo, &command);
 	api_manager_arguments(fcinfo, 1, 2, &command);
 	api_check_argument(fcinfo, 1, "field_manager");
 
 	InitMaterializedSRF(fcinfo, MAT_SRF_USE_EXPECTED_DESC);
 	current = definition_add_defaults(&command.key, api_get(&command.key));
+	if (current == NULL)
+		objects_check_dry_run(&command.key);
+	builtin_validate(&command);
 	command.body = object_without(command.body, preconditions, lengthof(preconditions));
 	result = admission_preview(&command, current);
 	if (schema_key(&command.key, &of_schema))
 		registered = api_stored(&of_schema);
 	(void) schema_open(&command.key, registered, &schema);
+	schema.client_side = command.client_side;
 	writer.manager = command.manager;
 	writer.subresource = command.subresource;
 	work_begin();

@@ -10,6 +10,7 @@
 #include "api/api.h"
 #include "api/lookup.h"
 #include "api/objects.h"
+#include "api/statement_snapshot.h"
 
 #include "catalog/pg_type.h"
 #include "common/compat.h"
@@ -18,9 +19,11 @@
 #include "resource/kubernetes_object.h"
 #include "resource/resource.h"
 #include "storage/key_store.h"
+#include "storage/row_policy.h"
 #include "storage/table_writer.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
+#include "utils/snapmgr.h"
 
 STORE_FUNCTION(store_decode);
 
@@ -129,7 +132,7 @@ objects_are_wanted(const char *origin)
 	" AND resource_version OPERATOR(pg_catalog.>) $7" \
 	" AND previous_version OPERATOR(pg_catalog.<=) $7"
 
-/* Read the rows, with object and origin, into SPI. */
+/* Read the rows, with object, origin and, for index 0, the etcd key, into SPI. */
 static void
 find_objects(const ResourceKey *key, const char *origin, int64 index, Snapshot snapshot)
 {
@@ -148,7 +151,7 @@ find_objects(const ResourceKey *key, const char *origin, int64 index, Snapshot s
 	{
 		const char *format = index != 0 ?
 			"SELECT object, origin FROM store.objects" THIS_OBJECT "%1$s" AS_OF_INDEX :
-			"SELECT object, origin FROM store.objects" THIS_OBJECT "%1$s";
+			"SELECT object, origin, key FROM store.objects" THIS_OBJECT "%1$s";
 
 		*plan = SPI_prepare(psprintf(format, key->namespace ?
 									 " AND namespace OPERATOR(pg_catalog.=) $5" :
@@ -195,16 +198,75 @@ objects_get(const ResourceKey *key, const char *origin, int64 index, Snapshot sn
 	return object;
 }
 
-void
-objects_check_write(const ResourceKey *key)
+char *
+objects_find_key(const ResourceKey *key, const char *origin, bool *is_current)
 {
-	char	   *origin = key_store_find_object(key);
+	MemoryContext caller = CurrentMemoryContext;
+	char	   *found = origin ? "/" : NULL;
+	StatementScope scope;
+	int			level;
 
-	if (origin == NULL || api_stored(key) != NULL)
-		return;
+	if (!objects_are_wanted(origin) || (origin == NULL && api_stored(key) != NULL))
+		return NULL;
+	if (!*is_current)
+		(void) api_barrier();
+	*is_current = true;
+
+	/* The caller waits for the apply worker, and must hold no lock on the keys then. */
+	statement_enter(&scope);
+	level = api_open_queries();
+	find_objects(key, origin, 0, GetLatestSnapshot());
+	for (uint64 i = 0; i < SPI_processed; i++)
+	{
+		bool		is_resource;
+		Datum		etcd_key = SPI_getbinval(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, 3,
+											 &is_resource);
+
+		if (is_resource)
+		{
+			found = NULL;
+			break;
+		}
+		if (i > 0)
+			refuse_several(key);
+		found = MemoryContextStrdup(caller, TextDatumGetCString(etcd_key));
+	}
+	api_close_queries(level);
+	statement_leave(&scope);
+	return found;
+}
+
+static void
+refuse_write(const ResourceKey *key, const char *origin)
+{
 	ereport(ERROR,
 			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 			 errmsg("%s belongs to the API server at \"%s\"", key_display(key), origin),
 			 errdetail("An SQL write would bypass its admission control, defaults and quotas."),
 			 errhint("Write it with kubectl, or another client of that API server.")));
+}
+
+void
+objects_check_write(const ResourceKey *key)
+{
+	char	   *origin = key_store_find_object(key);
+
+	if (origin != NULL && api_stored(key) == NULL)
+		refuse_write(key, origin);
+}
+
+void
+objects_check_dry_run(const ResourceKey *key)
+{
+	if (policy_may_delete(key))
+		objects_check_write(key);
+	else if (objects_are_wanted(NULL))
+	{
+		int			level = api_open_queries();
+
+		find_objects(key, NULL, 0, GetLatestSnapshot());
+		if (SPI_processed > 0)
+			refuse_write(key, SPI_getvalue(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 2));
+		api_close_queries(level);
+	}
 }

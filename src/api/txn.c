@@ -14,6 +14,7 @@
  */
 #include "api/admission.h"
 #include "api/api.h"
+#include "api/builtin_validation.h"
 #include "api/objects.h"
 #include "api/row_builder.h"
 #include "api/write.h"
@@ -38,6 +39,7 @@ typedef struct Parts
 	Command		writer;			/* manager and time to live of all that is written */
 	List	   *made;			/* see admission_judge_part() */
 	bool		judged;			/* some part was */
+	bool		is_current;		/* see objects_find_key() */
 	StringInfoData bytes;
 } Parts;
 
@@ -122,6 +124,19 @@ uid_at(const JsonbValue *value, const char *place, pg_uuid_t *uid)
 											  CStringGetDatum(pnstrdup(s, 36))));
 }
 
+/* Return the member "origin" of a compare, or NULL. */
+static char *
+origin_at(JsonbContainer *compare, const char *place)
+{
+	JsonbValue	value;
+
+	if (!member_value(compare, "origin", &value))
+		return NULL;
+	if (value.type != jbvString)
+		refuse("%s.origin must be a string.", place);
+	return pnstrdup(value.val.string.val, value.val.string.len);
+}
+
 /* Make a part of each condition; returns how many there are. */
 static int
 append_compare(const JsonbValue *element, const char *place, Parts *parts)
@@ -130,10 +145,13 @@ append_compare(const JsonbValue *element, const char *place, Parts *parts)
 	Command		blank = {.version = parts->version, .op = COMMAND_COMPARE};
 	Command		part;
 	JsonbValue	value;
+	char	   *origin = origin_at(object, place);
 	int			n = 0;
 
 	key_at(object, place, &blank.key);
-	policy_check_read(&blank.key);
+	blank.manager = objects_find_key(&blank.key, origin, &parts->is_current);
+	if (blank.manager == NULL)
+		policy_check_read(&blank.key);
 	if (member_value(object, "exists", &value))
 	{
 		if (value.type != jbvBool)
@@ -159,8 +177,8 @@ append_compare(const JsonbValue *element, const char *place, Parts *parts)
 		append_part(parts, &part);
 		n++;
 	}
-	if (n == 0 || n + 1 != JsonContainerSize(object))
-		refuse("%s must have a key, at least one of exists, resourceVersion and uid, and nothing else.",
+	if (n == 0 || n + 1 + (origin != NULL) != JsonContainerSize(object))
+		refuse("%s must have a key, at least one of exists, resourceVersion and uid, and nothing else but an origin.",
 			   place);
 	return n;
 }
@@ -311,6 +329,7 @@ append_operation(const JsonbValue *element, const char *place, Parts *parts)
 	objects_check_write(&part.key);
 	admission_check_role(&part.key);
 	policy_check_read(&part.key);
+	builtin_validate(&part);
 	if (admission_is_wanted(&part.key))
 	{
 		if (!parts->judged)
@@ -373,7 +392,7 @@ static void
 take_parts(FunctionCallInfo fcinfo, Parts *parts, TxnParts *result)
 {
 	initStringInfo(&parts->bytes);
-	parts->judged = false;
+	parts->judged = parts->is_current = false;
 	result->n_compares = take_array(fcinfo, 0, "compares", parts, append_compare);
 	result->n_success = take_array(fcinfo, 1, "success", parts, append_operation);
 	result->n_failure = take_array(fcinfo, 2, "failure", parts, append_operation);

@@ -14,6 +14,7 @@
  */
 #include "api/admission.h"
 #include "api/api.h"
+#include "api/builtin_validation.h"
 #include "api/definition.h"
 #include "api/kinds.h"
 #include "api/objects.h"
@@ -261,7 +262,7 @@ static void
 submit(Command *command, bool whole, Answer *answer)
 {
 	if (command->op != COMMAND_DELETE && command->admitted == ADMITTED_NO &&
-		admission_is_wanted(&command->key))
+		(command->client_side || admission_is_wanted(&command->key)))
 		admission_submit(command, whole, answer);
 	else
 		api_submit(command, answer);
@@ -311,6 +312,8 @@ api_perform_as(FunctionCallInfo fcinfo, Command *command, PerformFlags flags)
 	policy_check_write(command);
 	objects_check_write(&command->key);
 	admission_check_role(&command->key);
+	if ((flags & PERFORM_WHOLE) == 0)
+		builtin_validate(command);	/* an import restores what was accepted before */
 	if (command->admitted != ADMITTED_RESTORED)
 		command->max_size_kb = store_max_object_size;
 	may_read = policy_may_read(&command->key);
@@ -470,15 +473,28 @@ store_patch(PG_FUNCTION_ARGS)
 	return api_perform_as(fcinfo, &command, PG_ARGISNULL(4) ? PERFORM_UNNAMED : PERFORM_PLAIN);
 }
 
+void
+api_apply_argument(FunctionCallInfo fcinfo, Command *command)
+{
+	static const char *const maps[] = {"labels", "annotations"};
+	Jsonb	   *body = api_body_argument(fcinfo, 0, "object");
+
+	patch_check(body, PATCH_APPLY);
+	command->body = body;
+	command->client_side = store_client_side_apply;
+	/* These may then contain nulls; the result of the apply is checked again. */
+	if (command->client_side && member_object(&body->root, "metadata") != NULL)
+		body = object_without(body, maps, lengthof(maps));
+	object_check(body, &command->key);
+}
+
 Datum
 store_apply(PG_FUNCTION_ARGS)
 {
 	Command		command = {.op = COMMAND_PATCH, .patch_type = PATCH_APPLY};
 
 	api_check_write("store.apply()");
-	command.body = api_body_argument(fcinfo, 0, "object");
-	patch_check(command.body, PATCH_APPLY);
-	object_check(command.body, &command.key);
+	api_apply_argument(fcinfo, &command);
 	api_manager_arguments(fcinfo, 1, 3, &command);
 	api_check_argument(fcinfo, 1, "field_manager");
 	command.force = !PG_ARGISNULL(2) && PG_GETARG_BOOL(2);

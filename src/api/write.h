@@ -22,6 +22,9 @@ extern Jsonb *api_limit_size(Jsonb *body, const char *name);
 /* Return the same of a jsonb argument that must not be null. */
 extern Jsonb *api_body_argument(FunctionCallInfo fcinfo, int argno, const char *name);
 
+/* Set body, key and client_side from the first argument of store.apply() or store.diff(). */
+extern void api_apply_argument(FunctionCallInfo fcinfo, Command *command);
+
 extern Reason api_reason_argument(FunctionCallInfo fcinfo, int argno);
 
 /* Set how long what is written lives; an argument may be null. */

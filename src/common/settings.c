@@ -35,6 +35,8 @@ bool		store_etcd_client_cert_auth = false;
 int			store_request_timeout = 5000;
 int			store_read_consistency = READ_LINEARIZABLE;
 int			store_max_object_size = 1536;
+int			store_validation = VALIDATION_IGNORE;
+bool		store_client_side_apply = false;
 int			store_max_apply_delay = 2000;
 int			store_max_bloat = 4194304;
 int			store_etcd_token_ttl = 3600;
@@ -57,6 +59,14 @@ char	   *store_etcd_anonymous_role = NULL;
 static const struct config_enum_entry read_consistency_options[] = {
 	{"linearizable", READ_LINEARIZABLE, false},
 	{"local", READ_LOCAL, false},
+	{NULL, 0, false}
+};
+
+static const struct config_enum_entry validation_options[] = {
+	{"ignore", VALIDATION_IGNORE, false},
+	{"warn", VALIDATION_WARN, false},
+	{"strings", VALIDATION_STRINGS, false},
+	{"strict", VALIDATION_STRICT, false},
 	{NULL, 0, false}
 };
 
@@ -261,6 +271,21 @@ settings_define(void)
 							 NULL,
 							 &store_read_consistency,
 							 READ_LINEARIZABLE, read_consistency_options,
+							 PGC_USERSET, 0,
+							 NULL, NULL, NULL);
+	DefineCustomEnumVariable("store.validation",
+							 "Response to unknown fields and wrong types in built-in kinds.",
+							 NULL,
+							 &store_validation,
+							 VALIDATION_IGNORE, validation_options,
+							 PGC_USERSET, 0,
+							 NULL, NULL, NULL);
+	DefineCustomBoolVariable("store.client_side_apply",
+							 "Makes store.apply() and store.diff() read objects as plain kubectl "
+							 "apply does.",
+							 "Null removes a field, and list items may repeat a key.",
+							 &store_client_side_apply,
+							 false,
 							 PGC_USERSET, 0,
 							 NULL, NULL, NULL);
 	for (int i = 0; i < lengthof(texts); i++)

@@ -68,6 +68,14 @@ typedef enum ReadConsistency
 	READ_LOCAL
 } ReadConsistency;
 
+typedef enum ValidationLevel
+{
+	VALIDATION_IGNORE,
+	VALIDATION_WARN,
+	VALIDATION_STRINGS,			/* refuse a number or boolean for a string; warn of the rest */
+	VALIDATION_STRICT
+} ValidationLevel;
+
 extern char *store_database;
 extern char *store_node_name;
 extern char *store_advertise;
@@ -79,6 +87,8 @@ extern bool store_leader_lease;
 extern int	store_request_timeout;
 extern int	store_read_consistency;
 extern int	store_max_object_size;
+extern int	store_validation;
+extern bool store_client_side_apply;
 extern int	store_etcd_token_ttl;	/* in seconds */
 extern int	store_etcd_max_txn_ops;
 extern int	store_etcd_max_request_bytes;

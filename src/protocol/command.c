@@ -129,10 +129,11 @@ static const char *
 check_manager(const CommandHeader *header)
 {
 	bool		applies = (header->patch_type == PATCH_APPLY);
+	bool		compares_key = (header->op == COMMAND_COMPARE && header->version >= 3);
 
 	if (applies ? header->manager_length == 0 : (header->flags & COMMAND_FORCE) != 0)
 		return "unexpected force, or no manager, in command";
-	if ((header->manager_length != 0 && !has_body(header->op)) ||
+	if ((header->manager_length != 0 && !has_body(header->op) && !compares_key) ||
 		(header->subresource_length != 0 && !has_body(header->op)))
 		return "unexpected manager in command";
 	return NULL;
@@ -283,7 +284,8 @@ make_header(const Command *command, CommandHeader *header)
 uint8
 command_needs(const Command *command)
 {
-	if (command->op == COMMAND_KEYS && command->has_expected)
+	if ((command->op == COMMAND_KEYS && command->has_expected) ||
+		(command->op == COMMAND_COMPARE && command->manager != NULL))
 		return 3;
 	return op_versions[command->op];
 }

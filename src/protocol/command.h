@@ -177,9 +177,11 @@ typedef struct Command
 								 * not encoded in version 1 */
 	Existence	existence;		/* COMPARE */
 	const char *manager;		/* who owns the fields that are written; NULL
-								 * if none is given */
+								 * if none is given.  COMPARE, since version 3:
+								 * the etcd key of an API server's object */
 	const char *subresource;	/* through which it writes; NULL: none */
 	bool		force;			/* PATCH_APPLY: take what others own */
+	bool		client_side;	/* PATCH_APPLY, never encoded: see Schema */
 	Propagation propagation;	/* DELETE */
 	int64		revision;		/* COMPACT: the floor to be; >= 0 */
 	int64		key_method;		/* KEYS: which request it is */

@@ -45,14 +45,6 @@ static const char *const operation_names[] = {
 	[OPERATION_TEST] = "test",
 };
 
-/* A JSON pointer, taken apart: n_tokens strings, unescaped. */
-typedef struct JsonPointer
-{
-	const JsonbValue *text;		/* as it was given */
-	int			n_tokens;
-	JsonbValue *tokens;
-} JsonPointer;
-
 typedef struct Operation
 {
 	int			number;			/* in the patch, from 0 */
@@ -240,6 +232,23 @@ json_patch_check(Jsonb *patch, bool *reads, ObjectError *error)
 			operation.kind == OPERATION_COPY || operation.kind == OPERATION_MOVE;
 	}
 	return true;
+}
+
+void
+json_patch_visit(Jsonb *patch, JsonPatchVisitor visit, void *arg)
+{
+	JsonbIterator *it = JsonbIteratorInit(&patch->root);
+	JsonbValue	element;
+	Operation	operation;
+	ObjectError error;
+
+	while (array_next(&it, &element) && parse_operation(&element, 0, &operation, &error))
+	{
+		if (operation.kind == OPERATION_ADD || operation.kind == OPERATION_REPLACE)
+			visit(arg, &operation.path, NULL, &operation.value);
+		else if (operation.kind == OPERATION_MOVE || operation.kind == OPERATION_COPY)
+			visit(arg, &operation.path, &operation.from, NULL);
+	}
 }
 
 /* ------------------------------------------------------------------------

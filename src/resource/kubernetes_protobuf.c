@@ -23,37 +23,6 @@
 #include "resource/json_reader.h"
 #include "resource/stamps.h"
 
-/* How a value is written; scripts/kubernetes-types has these numbers, too. */
-typedef enum FieldKind
-{
-	FIELD_INLINE,				/* a message whose fields belong to the one around it */
-	FIELD_BOOL,
-	FIELD_INTEGER,
-	FIELD_STRING,
-	FIELD_BYTES,
-	FIELD_MESSAGE,
-	FIELD_STRINGS,				/* a message with nothing but a list of strings: the list */
-	FIELD_TIME,
-	FIELD_MICRO_TIME,
-	FIELD_QUANTITY,
-	FIELD_INT_OR_STRING,
-	FIELD_RAW					/* a message with nothing but a text in JSON: its value */
-} FieldKind;
-
-#define FIELD_KIND(field)	((field)->flags & 15)
-#define FIELD_IS_LIST		16
-#define FIELD_IS_MAP		32
-#define FIELD_IS_POINTER	64	/* one that is there is written, be it zero */
-#define FIELD_IS_OMITTED	128 /* if it is zero, or not there */
-
-typedef struct KubernetesField
-{
-	uint16		name;			/* in field_names, behind its length */
-	uint16		message;		/* its type; of an inline one, what has its numbers */
-	uint8		number;
-	uint8		flags;
-} KubernetesField;
-
 /* The fields of a message are in the order of a jsonb, and inline messages behind them. */
 typedef struct KubernetesMessage
 {
@@ -61,6 +30,7 @@ typedef struct KubernetesMessage
 	uint16		first_field;
 	uint16		first_number;	/* in field_of_number: that of number 0 */
 	uint8		n_numbers;
+	uint8		n_fields;		/* without the inline messages */
 } KubernetesMessage;
 
 typedef struct KubernetesKind
@@ -246,7 +216,8 @@ write_value(Decoder *decoder, const KubernetesField *field, const ProtobufField 
 	{
 		case FIELD_BOOL:
 			return value->value != 0 ? JENTRY_ISBOOL_TRUE : JENTRY_ISBOOL_FALSE;
-		case FIELD_INTEGER:
+		case FIELD_INT32:
+		case FIELD_INT64:
 			return jsonb_integer(decoder->buf, (int64) value->value);
 		case FIELD_STRING:
 			return write_text(decoder, bytes);
@@ -542,9 +513,8 @@ open_envelope(Bytes envelope, Bytes *api_version, Bytes *kind)
 		field_bytes(&parts[2]);
 }
 
-/* Find the type of a kind; -1 if it is not Kubernetes' own, or a newer one. */
-static int
-find_type(Bytes api_version, Bytes kind)
+int
+kubernetes_type(Bytes api_version, Bytes kind)
 {
 	char		name[128];
 	int			low = 0;
@@ -571,6 +541,21 @@ find_type(Bytes api_version, Bytes kind)
 	return -1;
 }
 
+const KubernetesField *
+kubernetes_field(int type, Bytes name)
+{
+	const KubernetesField *of_type = &fields[messages[type].first_field];
+
+	for (int i = 0; i < messages[type].n_fields; i++)
+	{
+		Bytes		known = name_of(&of_type[i]);
+
+		if (known.length == name.length && memcmp(known.data, name.data, name.length) == 0)
+			return &of_type[i];
+	}
+	return NULL;
+}
+
 const char *
 kubernetes_kind(int number)
 {
@@ -595,7 +580,7 @@ kubernetes_decode_protobuf(Bytes envelope, KubernetesClaims *claims, const char 
 	Bytes		api_version;
 	Bytes		kind;
 	Bytes		object = open_envelope(envelope, &api_version, &kind);
-	int			type = find_type(api_version, kind);
+	int			type = kubernetes_type(api_version, kind);
 	const char *ignored;
 	Jsonb	   *decoded;
 
@@ -612,7 +597,7 @@ kubernetes_decode_protobuf(Bytes envelope, KubernetesClaims *claims, const char 
 	else if ((decoded = decode_message(object, type, claims, problem)) != NULL)
 		return decoded;
 	/* it has nothing but metadata */
-	type = find_type((Bytes) {"v1", 2}, (Bytes) {"PartialObjectMetadata", 21});
+	type = kubernetes_type((Bytes) {"v1", 2}, (Bytes) {"PartialObjectMetadata", 21});
 	return decode_message(object, type, claims, &ignored);
 }
 

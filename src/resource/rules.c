@@ -678,6 +678,7 @@ own_fields(const Command *command, const StoredObject *current, Jsonb *object,
 	time_text(command->time, time);
 	(void) schema_open(&command->key, registered, &schema);
 	schema.fills_defaults = has_definition(command, registered);
+	schema.client_side = command->client_side;
 	if (command->patch_type == PATCH_APPLY)
 		return apply_patch(current ? current->object : NULL, object, &writer, error);
 	return apply_ownership(current ? current->object : NULL, object, &writer, error);

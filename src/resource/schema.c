@@ -56,6 +56,7 @@ schema_child(const Schema *parent, const JsonbValue *key, Schema *child)
 
 	memset(child, 0, sizeof(*child));
 	child->fills_defaults = parent->fills_defaults;
+	child->client_side = parent->client_side;
 	if (parent->is_object && string_is(key, "metadata"))
 		child->type = &builtin_metadata;
 	else if (parent->type != NULL)
@@ -83,6 +84,7 @@ schema_items(const Schema *list, Schema *item)
 {
 	memset(item, 0, sizeof(*item));
 	item->fills_defaults = list->fills_defaults;
+	item->client_side = list->client_side;
 	item->type = list->type;
 	item->openapi = member_object(list->openapi, "items");
 }

@@ -60,6 +60,12 @@ typedef struct Schema
 	JsonbContainer *openapi;	/* not ours; NULL if nothing is known */
 	bool		is_object;		/* a whole object, with metadata */
 	bool		fills_defaults; /* admission adds the defaults of openapi */
+
+	/*
+	 * Apply as kubectl does without --server-side: null removes a field, and list items may
+	 * repeat a key.  Set only in sessions, so it is no part of the replicated rules.
+	 */
+	bool		client_side;
 } Schema;
 
 /*

@@ -53,7 +53,7 @@ find_current(Evaluation *evaluation, const ResourceKey *key, StoredObject *curre
 		*current = change->outcome.after;
 		return change->outcome.event != EVENT_DELETED;
 	}
-	if (!evaluation->lookup(key, true, current))
+	if (!evaluation->lookup(key, NULL, true, current))
 		return false;
 	work_make(VARSIZE(current->object));
 	return true;
@@ -148,7 +148,8 @@ txn_apply(const Command *txn, int64 index, const pg_uuid_t *cluster_id,
 
 		/* after the first that does not hold the others are only passed over */
 		if (succeeded)
-			succeeded = compare_holds(&part, lookup(&part.key, false, &stored), &stored);
+			succeeded = compare_holds(&part, lookup(&part.key, part.manager, false, &stored),
+									  &stored);
 	}
 
 	for (uint32 i = 0; txn_next(txn, &position, &part); i++)

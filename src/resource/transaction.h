@@ -28,9 +28,11 @@ typedef struct TxnChange
 /*
  * What is stored under a key, false if nothing is.  The object is palloc'd, or
  * NULL if only the rest is asked for: a condition looks at the stamps alone, and
- * there may be a thousand of them on one large object.
+ * there may be a thousand of them on one large object.  With an etcd key, it is the
+ * API server's object there, of which only resource version and uid are returned.
  */
-typedef bool (*TxnLookup) (const ResourceKey *key, bool with_object, StoredObject *stored);
+typedef bool (*TxnLookup) (const ResourceKey *key, const char *etcd_key, bool with_object,
+						   StoredObject *stored);
 
 /*
  * Decide all of a transaction.  Returns the changes to make, in order, none of

@@ -48,6 +48,24 @@ n_children(const JsonbValue *value)
 	return JsonContainerSize(value->val.binary.data);
 }
 
+/* Tell whether a client-side apply must treat a list as one value, because a key repeats. */
+static bool
+repeats_key(const JsonbValue *list, const Schema *schema)
+{
+	ListKeys	keys;
+	ListIndex	index;
+
+	if (!schema->client_side || list == NULL || shape_of(list, schema, &keys) != SHAPE_LIST)
+		return false;
+	list_index(&index, &keys, list);
+	for (int i = 0; i < index.n_sorted; i++)
+	{
+		if (list_find(&index, &index.identities[index.sorted[i]]) != index.sorted[i])
+			return true;
+	}
+	return false;
+}
+
 /* Return the value of a map's field:  NULL if there is none, or a null that stands for none. */
 static JsonbValue *
 present(JsonbPair *pair, const Schema *map)
@@ -170,7 +188,7 @@ check_value(const JsonbValue *value, const Schema *schema, const PathStep *step,
 					return refuse(error, "Field %s lacks a key of the list (%.*s%s).",
 								  path_text(&inner), keys.names[0].val.string.len,
 								  keys.names[0].val.string.val, keys.n > 1 ? ", ..." : "");
-				if (list_find(&index, &index.identities[i]) != i)
+				if (list_find(&index, &index.identities[i]) != i && !schema->client_side)
 					return refuse(error, "Field %s is in the list twice.", path_text(&inner));
 				if (!check_value(&index.items[i], &child, &inner, error))
 					return false;
@@ -213,7 +231,7 @@ merge_maps(const JsonbValue *live, const JsonbValue *wanted, const Schema *schem
 
 		if (wish == NULL)
 		{
-			if (old != NULL)
+			if (old != NULL && (new == NULL || !schema->client_side))
 				fields_append(&merged, &old->key, &old->value);
 			continue;
 		}
@@ -224,6 +242,38 @@ merge_maps(const JsonbValue *live, const JsonbValue *wanted, const Schema *schem
 	fields_forget_value(&olds, live);
 	fields_forget_value(&news, wanted);
 	fields_value(&merged, result);
+}
+
+/* Drop the stored items of a wanted key that repeats in either list, instead of merging them. */
+static void
+drop_repeated(ListIndex *olds, const ListIndex *news, const ListKeys *keys)
+{
+	bool	   *repeats = palloc0(sizeof(bool) * Max(news->n_items, 1));
+	JsonbValue	rest;
+
+	for (int j = 0; j < news->n_items; j++)
+	{
+		int			first = list_find(news, &news->identities[j]);
+
+		if (first >= 0 && first != j)
+			repeats[first] = true;
+	}
+	for (int i = 0; i < olds->n_items; i++)
+	{
+		int			first = list_find(news, &olds->identities[i]);
+
+		if (first >= 0 && list_find(olds, &olds->identities[i]) != i)
+			repeats[first] = true;
+	}
+	array_init(&rest, olds->n_items);
+	for (int i = 0; i < olds->n_items; i++)
+	{
+		int			first = list_find(news, &olds->identities[i]);
+
+		if (first < 0 || !repeats[first])
+			array_add(&rest, &olds->items[i]);
+	}
+	list_index(olds, keys, &rest);
 }
 
 /*
@@ -243,6 +293,8 @@ merge_lists(const JsonbValue *live, const JsonbValue *wanted, const ListKeys *ke
 	list_index(&news, keys, wanted);
 	if (live != NULL)
 		list_index(&olds, keys, live);
+	if (live != NULL && schema->client_side)
+		drop_repeated(&olds, &news, keys);
 	schema_items(schema, &item);
 	array_init(result, olds.n_items + news.n_items);
 	merged = palloc0(sizeof(bool) * Max(olds.n_items, 1));
@@ -281,7 +333,10 @@ value_merge(const JsonbValue *live, const JsonbValue *wanted, const Schema *sche
 	switch (shape_of(wanted, schema, &keys))
 	{
 		case SHAPE_LEAF:
-			*result = *wanted;
+			if (schema->client_side && value_is_object(wanted))
+				merge_maps(NULL, wanted, schema, result);	/* without its nulls */
+			else
+				*result = *wanted;
 			break;
 		case SHAPE_MAP:
 			merge_maps(live && value_is_object(live) ? live : NULL, wanted, schema, result);
@@ -319,7 +374,8 @@ compare_at(const JsonbValue *step, const JsonbValue *before, const JsonbValue *a
 	{
 		if (same_bytes(before, after))
 			return;
-		shape = shape_of(before, schema, &keys);
+		shape = repeats_key(before, schema) || repeats_key(after, schema) ? SHAPE_LEAF :
+			shape_of(before, schema, &keys);
 		if (shape == shape_of(after, schema, &keys) && shape != SHAPE_LEAF)
 		{
 			value_compare(before, after, schema, &changed_below, &gained_below);

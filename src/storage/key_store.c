@@ -24,6 +24,7 @@
 #include "ipc/request.h"
 #include "miscadmin.h"
 #include "resource/hash.h"
+#include "resource/scope.h"
 #include "storage/event_history.h"
 #include "storage/bufmgr.h"
 #include "storage/key_history.h"
@@ -530,7 +531,8 @@ key_store_find_object(const ResourceKey *key)
 	while (origin == NULL && index_getnext_slot(scan, ForwardScanDirection, slot))
 	{
 		slot_getallattrs(slot);
-		if (strcmp(TextDatumGetCString(slot->tts_values[KEYS_API_GROUP]), key->api_group) == 0)
+		if (strcmp(TextDatumGetCString(slot->tts_values[KEYS_API_GROUP]), key->api_group) == 0 &&
+			strcmp(TextDatumGetCString(slot->tts_values[KEYS_ORIGIN]), SQL_ORIGIN) != 0)
 			origin = TextDatumGetCString(slot->tts_values[KEYS_ORIGIN]);
 	}
 	index_endscan(scan);
@@ -661,6 +663,19 @@ find_row(KeyStore *store, Bytes key, KeyValue *before)
 		MemoryContextReset(store->row_context);
 	}
 	return slot;
+}
+
+bool
+key_store_object_stamps(KeyStore *store, Bytes key, int64 *revision, pg_uuid_t *uid)
+{
+	TupleTableSlot *slot = find_row(store, key, NULL);
+
+	if (slot == NULL || slot->tts_isnull[KEYS_KIND])
+		return false;
+	*revision = DatumGetInt64(slot->tts_values[KEYS_MOD_REVISION]);
+	*uid = slot->tts_isnull[KEYS_UID] ? (pg_uuid_t) {0} :
+		*DatumGetUUIDP(slot->tts_values[KEYS_UID]);
+	return true;
 }
 
 bool

@@ -21,6 +21,7 @@
 #include "protocol/etcd_response.h"
 #include "utils/snapshot.h"
 #include "utils/timestamp.h"
+#include "utils/uuid.h"
 
 typedef struct KeyStore KeyStore;
 
@@ -156,6 +157,9 @@ extern bool key_store_has_objects(void);
  * policies; palloc'd, NULL if there is none.
  */
 extern char *key_store_find_object(const ResourceKey *key);
+
+/* Read the revision and uid, or zeros, of the object in a key; false if the key holds none. */
+extern bool key_store_object_stamps(KeyStore *store, Bytes key, int64 *revision, pg_uuid_t *uid);
 
 /* Hash a row of store.keys as it counts in the digest of the state. */
 extern uint64 key_store_row_digest(const Datum *values, const bool *isnull);

@@ -762,12 +762,15 @@ compact(const Command *command, uint64 index, Outcome *outcome)
 
 /* Look up, for txn_apply(), the resource as it is in the table, its object copied. */
 static bool
-look_up(const ResourceKey *key, bool with_object, StoredObject *stored)
+look_up(const ResourceKey *key, const char *etcd_key, bool with_object, StoredObject *stored)
 {
 	Datum		values[RESOURCES_COLUMNS];
 	bool		isnull[RESOURCES_COLUMNS];
 	TupleTableSlot *slot;
 
+	if (etcd_key != NULL)
+		return key_store_object_stamps(open_keys(), bytes_from_string(etcd_key),
+									   &stored->resource_version, &stored->uid);
 	state_machine_key(key, values, isnull);
 	slot = find_row(key, values, isnull);
 	if (slot == NULL)
@@ -844,7 +847,7 @@ state_machine_apply(const Command *command, uint64 index, Outcome *outcome)
 	if (rules_schema_key(command, slot ? &current : NULL, &of_schema))
 	{
 		/* the slot is about to hold another row, and then this one again */
-		(void) look_up(&of_schema, true, &schema);
+		(void) look_up(&of_schema, NULL, true, &schema);
 		slot = find_resource(&command->key, values, isnull, &current);
 	}
 	rules_apply(command, slot ? &current : NULL, schema.object, (int64) index, 0, false,

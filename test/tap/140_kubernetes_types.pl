@@ -47,4 +47,13 @@ WHERE release = '$release' AND decoded -> field IS DISTINCT FROM object -> field
 SQL
 }
 
+# The same types validate these objects.  Their own metadata are not valid for the store.
+my (undef, $validated, $problems) = $node->psql('postgres', <<'SQL');
+SET store.validation = warn;
+SELECT count(DISTINCT release) FROM pairs,
+	store.diff(object || '{"metadata": {"name": "a"}}', 'test')
+WHERE object -> 'metadata' ? 'name'
+SQL
+is("$validated $problems", '5 ', 'validation accepts every field of every release');
+
 done_testing();
