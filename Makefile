@@ -185,6 +185,7 @@ help:
 	@echo 'make kubernetes-cluster  kubectl while leaders are killed, and SQL beside it'
 	@echo 'make kubernetes-undelete restore a namespace under real controllers'
 	@echo 'make kubernetes-compare  the same CRDs and objects through SQL and kube-apiserver'
+	@echo 'make kubernetes-validation  mistakes in real manifests, through SQL and kube-apiserver'
 	@echo 'make drill           Kubernetes and Patroni through reloads, restarts and replacements'
 	@echo 'make operator-torture  storectl commands and machine failures at random (SEEDS=n)'
 	@echo 'make patroni         Patroni, with the endpoint for its etcd'

@@ -1,10 +1,14 @@
 # test/kubernetes/compare.mk
 #
-# Compares custom resources in SQL with a real kube-apiserver, which must be on the PATH.
+# Compares writes in SQL with a real kube-apiserver, which must be on the PATH.
 
 WRITES ?= 2000
 
-.PHONY: kubernetes-compare
+.PHONY: kubernetes-compare kubernetes-validation
 kubernetes-compare:
-	$(MAKE) tap PROVE_TESTS='test/kubernetes/compare.pl :: $(WRITES) $(or $(SEED),1)' \
+	$(MAKE) tap PROVE_TESTS='test/kubernetes/compare.pl :: compare.py $(WRITES) $(or $(SEED),1)' \
 		PROVE_FLAGS=--verbose
+
+kubernetes-validation:
+	$(MAKE) tap PROVE_FLAGS=--verbose \
+		PROVE_TESTS='test/kubernetes/compare.pl :: validation.py $(WRITES) $(or $(SEED),1)'

@@ -1,4 +1,4 @@
-# Starts three members and a kube-apiserver for compare.py: "make kubernetes-compare".
+# Starts three members and a kube-apiserver for compare.py or validation.py; see compare.mk.
 
 use strict;
 use warnings;
@@ -8,7 +8,7 @@ use PostgreSQL::Test::Utils;
 use StoreCluster;
 use Test::More;
 
-my ($writes, $seed) = @ARGV;
+my ($script, $writes, $seed) = @ARGV;
 my $directory = PostgreSQL::Test::Utils::tempdir;
 my $cluster = StoreCluster->new;
 my ($follower) = $cluster->others($cluster->wait_for_leader);
@@ -29,7 +29,7 @@ my $apiserver = IPC::Run::start([
 		"--service-account-signing-key-file=$directory/key", '--service-account-issuer=test' ],
 	'<', \undef, '>', "$PostgreSQL::Test::Utils::log_path/apiserver.log", '2>&1');
 
-my $agreed = IPC::Run::run([ '/usr/bin/python3', '-B', 'test/kubernetes/compare.py',
+my $agreed = IPC::Run::run([ '/usr/bin/python3', '-B', "test/kubernetes/$script",
 		$follower->connstr('postgres'), $api_port, $writes, $seed ], '>', \my $report, '2>&1');
 $apiserver->kill_kill(grace => 1);
 note($report);
