@@ -54,7 +54,7 @@ spec: {}
 apiVersion: apps/v1
 kind: DeploymentList
 items:
-- metadata: {name: web, labels: {app: web, canary: }, uid: stale, resourceVersion: "1"}
+- metadata: {name: web, labels: {app: web, canary: }, uid: stale}
   spec: {replicas: 3, template: {metadata: {labels: {canary: }}}}
 ---
 {apiVersion: v1, kind: Secret, metadata: {name: key}, data: {a: MQ==, b: MQ==}, stringData: {b: é}}

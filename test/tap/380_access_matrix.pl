@@ -253,7 +253,8 @@ sub has_outcome
 	my ($status, $output, $messages) = @$result{qw(status output messages)};
 	my $is_refused =
 		$row->{run} =~ /^storectl /
-	  ? $status eq '1' && $messages =~ $STORECTL_REFUSAL && $messages !~ /Traceback/
+	  ? $status eq ($row->{run} =~ /^storectl diff / ? '2' : '1')
+	  && $messages =~ $STORECTL_REFUSAL && $messages !~ /Traceback/
 	  : $status eq '42501';
 
 	return $is_refused if $outcome eq 'refused';

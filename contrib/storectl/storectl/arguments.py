@@ -6,6 +6,8 @@ from pathlib import Path
 
 from storectl.errors import Exit
 
+DRY_RUN = {"none": "", "client": " (dry run)", "server": " (server dry run)"}
+
 
 def add_common(parser: ArgumentParser, *, connects: bool = True) -> None:
     """Add the options that are accepted both before and after the name of a command."""
@@ -21,6 +23,12 @@ def add_common(parser: ArgumentParser, *, connects: bool = True) -> None:
             metavar="DIR",
             help='connect with a directory made by "storectl certs" (default: $STORECTL_CERTS)',
         )
+
+
+def add_write_options(parser: ArgumentParser) -> None:
+    add = parser.add_argument
+    add("--dry-run", nargs="?", choices=DRY_RUN, const="client", default="none", help="no writes")
+    add("--reason", default="operator", help="reason to record in the history")
 
 
 def define(

@@ -55,7 +55,8 @@ def fail(options: Namespace, message: str, hint: str | None, code: Exit) -> Exit
         progress(f"storectl: error: {message}")
         if hint:
             progress(f"storectl: hint: {hint}")
-    return code
+    # "diff" gives status 1 another meaning.
+    return getattr(options, "failure", code) if code is Exit.FAILED else code
 
 
 def main() -> int:

@@ -77,6 +77,7 @@ class Session:
 
     def __init__(self, parameters: Mapping[str, str], *, bare: bool = False) -> None:
         self.parameters = dict(parameters)
+        self.preamble = ""  # SET LOCAL commands, which a pooler cannot pass on to other clients
         defaults = {
             "fallback_application_name": "storectl",
             "connect_timeout": os.environ.get("PGCONNECT_TIMEOUT", "10"),
@@ -99,7 +100,7 @@ class Session:
 
     def rows(self, query: object, *arguments: object) -> list[Row]:
         with self.connection.cursor() as cursor:
-            cursor.execute(query, arguments or None)
+            cursor.execute(f"{self.preamble}{query}" if self.preamble else query, arguments or None)
             names = [column.name for column in cursor.description or ()]
             return [dict(zip(names, row, strict=True)) for row in cursor] if names else []
 
@@ -164,6 +165,15 @@ class Session:
         if row["state"] == "detached" and (RESTARTING in problem or not DETACHED.search(problem)):
             row["state"] = "starting"
         return row
+
+    def begin_reading(self) -> int:
+        """Return a revision to read at: the cluster's latest, or that of a physical standby."""
+        if not self.value("SELECT pg_is_in_recovery()"):
+            return int(self.value("SELECT store.barrier()"))
+        warn("this server is a standby, so its data may be stale")
+        self.preamble += "SET LOCAL store.read_consistency = local;"
+        page = """SELECT store.list_page('Namespace', "limit" => 1) -> 'metadata'"""
+        return int(self.value(page)["resourceVersion"])
 
     def cluster_id(self) -> str | None:
         """Return None if the node has no cluster yet, or the role may not read its status."""

@@ -35,7 +35,7 @@ KEY_DELETIONS = f"""
         i.object ? 'unreadable' AS unreadable
     FROM (SELECT DISTINCT ON (key) *, previous_mod_revision AS state FROM store.key_history
         WHERE deleted AND api_group = %s AND kind = ANY (%s) AND coalesce(namespace, '') = %s
-            AND name = %s
+            AND name = %s AND origin <> 'sql'
         ORDER BY key, revision DESC) AS d
     LEFT JOIN LATERAL ({KEY_INTACT}) AS i ON true
 """
@@ -61,7 +61,7 @@ KEY_STATES = f"""
 
 KEY_LOSSES = """
     SELECT DISTINCT NULL AS key, origin, NULL AS kind, NULL AS revision FROM store.key_history
-    WHERE deleted AND namespace = %s AND at > %s
+    WHERE deleted AND namespace = %s AND at > %s AND origin <> 'sql'
 """
 
 # The same queries for origin "sql".  A key stands for all API versions of an object.

@@ -107,7 +107,7 @@ class Catalog:
         self.known: dict[tuple[str, str], Kind | None] = {
             (kind.group, kind.name): kind for kind in self.builtin
         }
-        self.revision: int = session.value("SELECT store.barrier()")
+        self.revision = session.begin_reading()
         both_origins = session.value("SELECT has_table_privilege('store.objects', 'SELECT')")
         self.table = "store.objects" if both_origins else "store.resources"
 

@@ -1,7 +1,6 @@
 """What an API server does to a manifest before it stores it.  Arguments are not modified."""
 
 import base64
-import json
 import random
 from collections.abc import Collection
 from typing import Any
@@ -11,6 +10,7 @@ from psycopg2.errorcodes import UNIQUE_VIOLATION
 
 from storectl.database import Row, Session
 from storectl.errors import CommandError
+from storectl.manifest import confidential
 
 Object = dict[str, Any]
 
@@ -84,6 +84,20 @@ def normalize_builtin(manifest: Object) -> Object:
     return result
 
 
+def keep_nulls(given: Any, filled: Any, stored: Any) -> Any:
+    """Undo fill_maps() for an existing object, from which null removes an entry.
+
+    An entry that is stored as "" stays, so that applying the same manifest changes nothing.
+    """
+    if given is None and filled == "" and stored != "":
+        return None
+    if not (isinstance(given, dict) and isinstance(filled, dict)):
+        return filled
+    old = stored if isinstance(stored, dict) else {}
+    common = given.keys() & filled.keys()
+    return filled | {key: keep_nulls(given[key], filled[key], old.get(key)) for key in common}
+
+
 def needs_name(manifest: Any) -> bool:
     if not has_metadata(manifest) or manifest["metadata"].get("name"):
         return False
@@ -100,9 +114,10 @@ def create_named(session: Session, manifest: Object, reason: str, manager: str |
     """Create an object under a generated name that is not in use."""
     for _ in range(NAME_ATTEMPTS):
         try:
-            return session.rows(
+            return confidential.rows(
+                session,
                 "SELECT op, object FROM store.create(%s, reason => %s, field_manager => %s)",
-                json.dumps(with_generated_name(manifest)),
+                with_generated_name(manifest),
                 reason,
                 manager,
             )[0]

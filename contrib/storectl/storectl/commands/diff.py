@@ -1,0 +1,59 @@
+"""Show what "storectl apply" would change, field by field.
+
+  storectl diff -f deploy/ -n shop
+
+Like kubectl diff, exits with 0 if nothing would change, with 1 if something
+would, and with a higher status on an error.  Values of Secrets are not shown.
+"""
+
+from argparse import ArgumentParser, Namespace
+
+from storectl import arguments
+from storectl.database import Row, connect
+from storectl.errors import Exit
+from storectl.manifest.applier import Applier, Outcome, add_options
+from storectl.output import print_json, print_line
+
+DIFFERS, TROUBLE = Exit.FAILED, Exit.USAGE
+
+
+def configure(parser: ArgumentParser) -> None:
+    add_options(parser)
+    parser.set_defaults(failure=TROUBLE)
+    arguments.define(parser, run)
+
+
+def describe(outcome: Outcome) -> Row:
+    """The annotations of a Secret may hold a copy of its data, so every value is hidden."""
+    changes = outcome.changes
+    if outcome.kind.name == "Secret":
+        changes = [c | {side: c[side] and "***" for side in ("old", "new")} for c in changes]
+    metadata = outcome.result["metadata"]
+    return {
+        "name": f"{outcome.kind.label}/{metadata['name']}",
+        "namespace": metadata.get("namespace"),
+        "action": outcome.verb,
+        "changes": sorted(changes, key=lambda change: str(change["path"])),
+    }
+
+
+def show(row: Row) -> None:
+    place = f" in namespace {row['namespace']}" if row["namespace"] else ""
+    print_line(f"{row['name']}{place} would be {row['action']}")
+    for change in row["changes"]:
+        owners = f"  (owned by {', '.join(change['owners'])})" if change["owners"] else ""
+        print_line(f"  {change['path']}{owners}")
+        for sign, text in ("-", change["old"]), ("+", change["new"]):
+            for line in text.split("\n") if text else []:
+                print_line(f"    {sign} {line}")
+
+
+def run(options: Namespace) -> Exit:
+    applier = Applier(connect(options), options, writes=False)
+    rows = [describe(outcome) for outcome in applier.outcomes() if outcome.verb != "unchanged"]
+    if options.json:
+        print_json(rows)
+    else:
+        for row in rows:
+            show(row)
+    return TROUBLE if applier.loader.reader.errors else DIFFERS if rows else Exit.OK
