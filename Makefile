@@ -177,7 +177,7 @@ help:
 	@echo 'make raft-tidy       static analysis of the consensus core'
 	@echo 'make raft-sanitize   simulate it with sanitizers (SANITIZE_SEEDS=n)'
 	@echo 'make mutants         does each test fail without what it shows? (ONLY=mutant or test)'
-	@echo 'make watch-check     a hundred watchers on three nodes in trouble (MINUTES=n)'
+	@echo 'make watch-check     100 watchers and the example clients under faults (MINUTES=n)'
 	@echo 'make soak            rude clients for MINUTES=n: is anything left of them?'
 	@echo 'make overload        ten times the clients that three nodes can serve'
 	@echo 'make dear-calls      which calls delay others or take much memory? (MINUTES=n SEED=n)'

@@ -16,12 +16,12 @@ import sys
 import time
 
 import psycopg2
-import psycopg2.errors
+from failover import is_transient, members
 
 
 class Copy:
     def __init__(self, dsn, kind, namespace, api_version=None):
-        self.dsn = dsn
+        self.members = members(dsn)
         self.kind = kind
         self.namespace = namespace
         self.api_version = api_version
@@ -30,9 +30,9 @@ class Copy:
         self.connection = None
 
     def connect(self):
-        """Connect to the first host of the connection string that answers."""
+        """Connect to the next host of the connection string, unless connected."""
         if self.connection is None or self.connection.closed:
-            self.connection = psycopg2.connect(self.dsn)
+            self.connection = psycopg2.connect(next(self.members))
             # a transaction that stays open would hold up VACUUM
             self.connection.autocommit = True
         return self.connection.cursor()
@@ -70,20 +70,18 @@ class Copy:
                 self.list(cursor)
             else:
                 self.watch(cursor)
-        except psycopg2.OperationalError as error:
-            # the connection is lost or the server goes down: ask another node
-            print(str(error).strip(), file=sys.stderr)
-            if self.connection is not None:
-                self.connection.close()
-            else:
-                time.sleep(1)
-            self.connection = None
         except psycopg2.Error as error:
             if error.pgcode == "RS410":
                 # away for too long: list again
                 print("RELIST")
                 self.since = None
-            elif error.pgcode not in ("RS503", "RS504"):
+            elif is_transient(error):
+                # the connection is lost, or the member is cut off: ask another one
+                print(str(error).strip(), file=sys.stderr)
+                if self.connection is not None:
+                    self.connection.close()
+                time.sleep(0.2)
+            else:
                 raise
 
 

@@ -4,10 +4,10 @@
 --     psql -f watch.sql -v namespace=shop
 --     psql -f watch.sql -v namespace=shop -v since=120    to go on behind 120
 --
--- Each line begins with its resource version.  If the connection is lost, go on
--- with that of the last line you saw, on this server or another one of the
--- cluster: nothing is missed and nothing comes twice.  If the server answers
--- with RS410, the history does not reach back so far: begin without "since".
+-- Each line begins with its resource version.  If the connection is lost, or the
+-- server says that it may be missing changes, go on with that of the last line you
+-- saw, on another member: nothing is missed and nothing comes twice.  If the server
+-- answers with RS410, the history does not reach back so far: begin without "since".
 
 \set ON_ERROR_STOP on
 \pset format unaligned

@@ -25,7 +25,7 @@ FROM (VALUES
 	('read', '0.1', 'EXECUTE ON ROUTINE', 'store.get, store.list, store.list_page, store.export,
 		store.matches, store.wait_for, store.watch, store.diff'),
 	('read', '0.2', 'EXECUTE ON ROUTINE', 'store.snapshot'),
-	('read', '0.3', 'EXECUTE ON ROUTINE', 'store.snapshot_with_history'),
+	('read', '0.3', 'EXECUTE ON ROUTINE', 'store.snapshot_with_history, store.watch_events'),
 
 	('write', '0.1', 'USAGE ON SCHEMA', 'store_internal'),
 	('write', '0.1', 'USAGE ON TYPE', 'store.result'),

@@ -274,7 +274,8 @@ WHERE pronamespace::regnamespace::text ~ '^store'
 		'raft_receive', 'raft_secret', 'raft_steer', 'raft_stream', 'raft_probe', 'raft_pledge',
 		'raft_evict', 'export_access', 'snapshot', 'history_start', 'revision_at', 'objects_at',
 		'changes', 'quantity', 'revision_since', 'check_revision', 'transitions',
-		'changed_fields', 'history_floor', 'retention', 'retain', 'read_access', 'channel')
+		'changed_fields', 'history_floor', 'retention', 'retain', 'read_access', 'channel',
+		'watch_events')
 ORDER BY 1;
 
 -- DROP OWNED takes all of it away

@@ -11,6 +11,7 @@
 
 #include "access/xact.h"
 #include "access/xlog.h"
+#include "api/statement_snapshot.h"
 #include "common/clock.h"
 #include "commands/dbcommands.h"
 #include "common/compat.h"
@@ -25,6 +26,7 @@
 #include "common/stats.h"
 #include "ipc/node_status.h"
 #include "storage/history_jump.h"
+#include "storage/latch.h"
 #include "storage/lock.h"
 #include "storage/proc.h"
 #include "storage/row_policy.h"
@@ -34,6 +36,9 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 #include "ipc/worker.h"
+
+/* Replay wakes no session, so one on a standby polls the tables. */
+#define STANDBY_POLL_MS	20
 
 /* Return the tables that the apply worker writes, looked up anew when a catalog has changed. */
 static List *
@@ -300,15 +305,52 @@ api_begin_read(void)
 	(void) api_barrier();
 }
 
+/* Read the tables, and keep no lock or snapshot with which replay could conflict. */
+static uint64
+replayed_index(void)
+{
+	StatementScope scope;
+	Snapshot	snapshot;
+	uint64		index;
+
+	statement_enter(&scope);
+	snapshot = RegisterSnapshot(GetLatestSnapshot());
+	index = state_machine_position(snapshot).index;
+	UnregisterSnapshot(snapshot);
+	statement_leave(&scope);
+	InvalidateCatalogSnapshot();
+	return index;
+}
+
+uint64
+api_applied_index(void)
+{
+	return RecoveryInProgress() ? replayed_index() : pg_atomic_read_u64(&progress->applied_index);
+}
+
+bool
+api_sleep_until_applied(uint64 index, uint64 deadline)
+{
+	while (RecoveryInProgress())
+	{
+		ResetLatch(MyLatch);
+		if (replayed_index() >= index)
+			return true;
+		if (monotonic_ms() >= deadline)
+			return false;
+		(void) latch_sleep(Min(deadline, monotonic_ms() + STANDBY_POLL_MS));
+	}
+	return request_wait_applied(index, deadline_left_ms(deadline));
+}
+
 void
 api_wait_applied(int64 index, long timeout_ms)
 {
-	if (!request_wait_applied((uint64) index, timeout_ms))
+	if (!api_sleep_until_applied((uint64) index, monotonic_ms() + timeout_ms))
 		ereport(ERROR,
 				(errcode(ERRCODE_STORE_TOO_NEW),
 				 errmsg("this node has not reached resource version " INT64_FORMAT, index),
-				 errdetail("It has applied up to " UINT64_FORMAT ".",
-						   pg_atomic_read_u64(&progress->applied_index)),
+				 errdetail("It has applied up to " UINT64_FORMAT ".", api_applied_index()),
 				 errhint("Try again, or wait longer.")));
 }
 

@@ -52,6 +52,12 @@ extern uint64 api_read_index(void);
 /* Wait at the barrier, if store.read_consistency asks for it. */
 extern void api_begin_read(void);
 
+/* Return how far this node has applied the log, or a standby has replayed that. */
+extern uint64 api_applied_index(void);
+
+/* Sleep until that has reached an index; false if the deadline comes first. */
+extern bool api_sleep_until_applied(uint64 index, uint64 deadline);
+
 /* Sleep until this node has applied an index, or ERROR RS504 after timeout_ms. */
 extern void api_wait_applied(int64 index, long timeout_ms);
 

@@ -229,7 +229,7 @@ find_api_version(const ResourceKey *key, KindUse use, const char *origin)
  * bypassed: a role that is limited to this kind cannot read its registration.
  */
 static char *
-any_api_version(const char *kind, const char *origin)
+any_api_version(const char *kind, const char *origin, bool may_wait)
 {
 	ResourceKey key = {.kind = kind};
 	List	   *types;
@@ -241,7 +241,8 @@ any_api_version(const char *kind, const char *origin)
 	types = find_types(&key, PART_ALL, REGISTERED_TYPES);
 	if (types == NIL)
 	{
-		api_begin_read();		/* this member may lag behind the registration */
+		if (may_wait)
+			api_begin_read();	/* this member may lag behind the registration */
 		types = add_types(find_types(&key, PART_ALL, REGISTERED_TYPES),
 						  find_types(&key, PART_ALL,
 									 objects_are_wanted(origin) ? OBJECT_TYPES : TYPES));
@@ -250,11 +251,17 @@ any_api_version(const char *kind, const char *origin)
 	return types == NIL ? NULL : key_api_version(linitial(types));
 }
 
+bool
+kind_is_known(const char *kind)
+{
+	return any_api_version(kind, NULL, false) != NULL;
+}
+
 void
 kind_key(const char *api_version, const char *kind, const char *namespace, const char *name,
 		 KindUse use, const char *origin, ResourceKey *key)
 {
-	const char *fallback = kind_needs_definition(kind) ? any_api_version(kind, origin) : "v1";
+	const char *fallback = kind_needs_definition(kind) ? any_api_version(kind, origin, true) : "v1";
 
 	if (fallback == NULL)
 	{

@@ -31,6 +31,9 @@ typedef enum KindUse
 extern void kind_key(const char *api_version, const char *kind, const char *namespace,
 					 const char *name, KindUse use, const char *origin, ResourceKey *key);
 
+/* Tell whether a kind is registered or stored on this node, in any group. */
+extern bool kind_is_known(const char *kind);
+
 /*
  * Before release 0.1, api_version defaulted to "v1" for every kind.  If a built-in kind has
  * this resource (without a name: any in the namespace) as "v1" and not in its own group, change

@@ -25,18 +25,23 @@
 #include "api/hooks.h"
 
 #include "access/xact.h"
+#include "api/kinds.h"
 #include "commands/async.h"
+#include "commands/extension.h"
 #include "common/compat.h"
 #include "workers/listen_rights.h"
 #include "ipc/listeners.h"
+#include "ipc/node_status.h"
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "nodes/parsenodes.h"
 #include "nodes/pg_list.h"
+#include "resource/resource.h"
 #include "storage/ipc.h"
 #include "tcop/utility.h"
 #include "utils/builtins.h"
 #include "utils/memutils.h"
+#include "utils/snapmgr.h"
 
 /* Nothing here needs Kerberos' headers. */
 #undef ENABLE_GSS
@@ -183,6 +188,7 @@ before_commit(void)
 	listeners_add(result, true);
 	next = result;
 	publish();
+	status_wake(WORKER_NOTIFY); /* bookmarks may be wanted now */
 
 	/*
 	 * From here on the notify worker knows of this session.  What has changed
@@ -326,6 +332,71 @@ check_not_truncated(const char *channel, const PlannedStmt *pstmt, const char *q
 				 errhint("Use the name that store.channel() returns, which always fits.")));
 }
 
+/* Tell whether objects can have this kind.  An unconventional one must be registered first. */
+static bool
+is_possible_kind(const char *kind)
+{
+	bool		is_known;
+
+	if (is_kind(kind) || !OidIsValid(get_extension_oid("store", true)))
+		return true;
+	PushActiveSnapshot(GetTransactionSnapshot());
+	is_known = kind_is_known(kind);
+	PopActiveSnapshot();
+	return is_known;
+}
+
+/* Tell whether a plain name has the form PREFIX[.KIND[.NAMESPACE]][/key], without wildcards. */
+static bool
+is_well_formed(const char *channel, const Scope *scope)
+{
+	const char *suffix = strchr(channel, '/');
+
+	if (suffix != NULL && strcmp(suffix, CHANNEL_KEY_SUFFIX) != 0)
+		return false;
+	if (channel[CHANNEL_PREFIX_LENGTH] == '.' && scope->kind == NULL)
+		return false;
+	return scope->namespace == NULL ||
+		(scope->namespace[0] != '\0' && strcmp(scope->namespace, "*") != 0);
+}
+
+static void
+warn_silent(const char *channel, const char *detail, const char *hint)
+{
+	ereport(WARNING,
+			(errcode(ERRCODE_WARNING),
+			 errmsg("the store will send no notifications on channel \"%s\"", channel),
+			 errdetail("%s", detail),
+			 errhint("%s", hint)));
+}
+
+/* Warn of a channel that stays silent.  An error would break programs that listen to one. */
+static void
+check_audible(const char *channel)
+{
+	Scope		scope;
+	int			shape;
+
+	if (!channel_is_reserved(channel))
+		return;
+	shape = channel_parse(channel, NIL, &scope);
+	if (!settings_in_store_database())
+		warn_silent(channel, psprintf("This server's store is in database \"%s\".", store_database),
+					"Connect to that database.");
+	else if (status_is_removed() ||
+			 (status_is_detached() && pg_atomic_read_u32(&progress->standing) == STANDING_JOINED))
+		warn_silent(channel, "This node was removed or detached from its cluster.",
+					"Listen on another member.");
+	else if ((shape == CHANNEL_PLAIN || shape == CHANNEL_PLAIN_SQL) &&
+			 !is_well_formed(channel, &scope))
+		warn_silent(channel, "No channel has a name of this form.",
+					"Use store, \"store.KIND\" or \"store.KIND.NAMESPACE\", optionally followed by "
+					"/key, or the name that store.channel() returns.");
+	else if (scope.kind != NULL && !is_possible_kind(scope.kind))
+		warn_silent(channel, psprintf("Kind \"%s\" is neither registered nor stored.", scope.kind),
+					"Write the kind as in a manifest, for example \"Pod\" instead of \"pods\".");
+}
+
 /* Read what a statement does about listening; false if nothing. */
 static bool
 read_action(Node *stmt, ListenAction *action)
@@ -396,6 +467,8 @@ rename_notifications_of_twins(void)
 static PlannedStmt *
 prepare_listen(Listening *which, PlannedStmt *pstmt, const char *query)
 {
+	const char *requested = ((ListenStmt *) pstmt->utilityStmt)->conditionname;
+
 	check_not_truncated(which->channel, pstmt, query);
 	if (which->shape == CHANNEL_PLAIN && !listen_rights_include_api(which))
 	{
@@ -404,6 +477,7 @@ prepare_listen(Listening *which, PlannedStmt *pstmt, const char *query)
 		((ListenStmt *) pstmt->utilityStmt)->conditionname = pstrdup(which->channel);
 	}
 	check_listen(which);
+	check_audible(requested);
 	if (which->shape == CHANNEL_PLAIN_SQL)
 		rename_notifications_of_twins();
 	return pstmt;

@@ -18,6 +18,7 @@
 #include "api/lookup.h"
 #include "api/objects.h"
 #include "api/selector_sql.h"
+#include "api/statement_snapshot.h"
 
 #include "catalog/pg_type.h"
 #include "common/compat.h"
@@ -283,12 +284,16 @@ store_wait_for(PG_FUNCTION_ARGS)
 {
 	int64		index;
 	long		timeout_ms = store_request_timeout;
+	StatementPause pause;
 
 	api_check_argument(fcinfo, 0, "resource_version");
 	index = api_check_number(PG_GETARG_INT64(0), "resource_version");
 	if (!PG_ARGISNULL(1))
 		timeout_ms = api_interval_ms(PG_GETARG_INTERVAL_P(1), "timeout");
 
+	/* On a standby, the statement's snapshot could block the replay that it waits for. */
+	statement_pause_in(fcinfo->flinfo->fn_mcxt, &pause);
 	api_wait_applied(index, timeout_ms);
-	PG_RETURN_INT64((int64) pg_atomic_read_u64(&progress->applied_index));
+	statement_resume(&pause);
+	PG_RETURN_INT64((int64) api_applied_index());
 }

@@ -32,7 +32,7 @@
 
 /* Return the statement that the client sent, if it can do without its snapshot. */
 static QueryDesc *
-replaceable(const ReturnSetInfo *result)
+replaceable(MemoryContext query_memory)
 {
 	QueryDesc  *query;
 
@@ -41,7 +41,7 @@ replaceable(const ReturnSetInfo *result)
 		return NULL;
 	query = ActivePortal->queryDesc;
 	if (query == NULL || query->estate == NULL || query->snapshot == NULL ||
-		result->econtext->ecxt_estate != query->estate ||
+		query_memory != query->estate->es_query_cxt ||
 		query->plannedstmt->relationOids != NIL)
 		return NULL;
 	if (!ActiveSnapshotSet() || GetActiveSnapshot() != query->snapshot ||
@@ -53,10 +53,16 @@ replaceable(const ReturnSetInfo *result)
 void
 statement_pause(const ReturnSetInfo *result, StatementPause *pause)
 {
+	statement_pause_in(result->econtext->ecxt_per_query_memory, pause);
+}
+
+void
+statement_pause_in(MemoryContext query_memory, StatementPause *pause)
+{
 	Snapshot	snapshot;
 
 	InvalidateCatalogSnapshot();
-	pause->query = replaceable(result);
+	pause->query = replaceable(query_memory);
 	if (pause->query == NULL)
 		return;
 	pause->owner = ActivePortal->resowner;

@@ -29,6 +29,9 @@ typedef struct StatementPause
 extern void statement_pause(const ReturnSetInfo *result, StatementPause *pause);
 extern void statement_resume(StatementPause *pause);
 
+/* Do the same for a scalar function, whose fn_mcxt identifies the query that calls it. */
+extern void statement_pause_in(MemoryContext query_memory, StatementPause *pause);
+
 /*
  * Between these two, locks and all else that queries take belong to an owner of
  * their own and are released at the end, not with the transaction.

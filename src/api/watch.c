@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * watch.c
- *	  store.watch(): what changed after an index, or else what changes next.
+ *	  store.watch() and watch_events(): what changed after an index, or else what changes next.
  *
  * A call reads the retained history after an index and returns what its
  * watcher is to be told of, in order.  If that is nothing, it waits for the
@@ -13,6 +13,10 @@
  * one leaves nothing behind.  While a call waits, it holds neither a lock on
  * the history nor, if it is all of its statement, a snapshot
  * (statement_snapshot.h).
+ *
+ * A member that is cut off sees no changes either.  So before a call reports
+ * that nothing happened, and once a second while it waits, the cluster must
+ * confirm that this member is current, as for a linearizable read.
  *
  * The history is one query run with the rights of the caller.  Its rows go
  * through a receiver one at a time, which filters them, stops at the limit,
@@ -28,7 +32,9 @@
 #include "api/kinds.h"
 #include "api/objects.h"
 
+#include "access/htup_details.h"
 #include "access/xact.h"
+#include "access/xlog.h"
 #include "api/statement_snapshot.h"
 #include "catalog/pg_type.h"
 #include "common/clock.h"
@@ -39,6 +45,7 @@
 #include "resource/builtin_schema.h"
 #include "resource/resource.h"
 #include "ipc/node_status.h"
+#include "ipc/read_index.h"
 #include "storage/event_history.h"
 #include "storage/history_jump.h"
 #include "storage/row_policy.h"
@@ -54,19 +61,28 @@
 
 STORE_FUNCTION(store_watch);
 
-/* Columns of the result, counted from 0. */
+/* How often a waiting call checks that this member is current. */
+#define CONFIRM_EVERY_MS	1000
+
+/* How long one confirmation serves all watchers, so that their number adds no messages. */
+#define CONFIRMED_FOR_MS	500
+
+/* Columns of the result, counted from 0.  Those of store.watch() end with the object. */
 enum
 {
 	WATCH_TYPE,
 	WATCH_RESOURCE_VERSION,
 	WATCH_KEY,					/* five columns */
 	WATCH_OBJECT = WATCH_KEY + 5,
+	WATCH_ORIGIN,
+	WATCH_ORDINAL,
+	WATCH_LAST,
 	WATCH_COLUMNS
 };
 
-/* Of the queries, in addition. */
-#define QUERY_PREVIOUS	WATCH_COLUMNS
-#define QUERY_COLUMNS	(WATCH_COLUMNS + 1)
+/* The queries have the previous state in place of the last column. */
+#define QUERY_PREVIOUS	WATCH_LAST
+#define QUERY_COLUMNS	WATCH_COLUMNS
 
 typedef struct WatchRequest
 {
@@ -90,6 +106,7 @@ typedef struct WatchReceiver
 	MemoryContext row_context;
 	uint64		n_rows;			/* returned so far */
 	uint64		last;			/* index of the last of them */
+	HeapTuple	held;			/* that row, until it is known to end its transaction or not */
 	bool		is_cut;			/* the limit was reached */
 	bool		is_synced;		/* it has caught up and waited */
 } WatchReceiver;
@@ -115,8 +132,11 @@ typedef struct WatchQuery
 	" ORDER BY resource_version USING OPERATOR(pg_catalog.<)," \
 	" ordinal USING OPERATOR(pg_catalog.<)"
 
+#define OF_SQL "'sql'::pg_catalog.text"
+
 static WatchQuery changes_query = {
-	"SELECT type, resource_version, api_group, version, kind, namespace, name, object, previous"
+	"SELECT type, resource_version, api_group, version, kind, namespace, name, object, " OF_SQL ","
+	" ordinal, previous"
 	" FROM store.events_all WHERE resource_version OPERATOR(pg_catalog.>) $1" QUERY_FILTER
 	QUERY_ORDER
 };
@@ -132,30 +152,30 @@ static WatchQuery changes_query = {
 #define JUDGED_QUERY(events, states, origin, origin_filter) \
 	"SELECT " ONE("type") ", resource_version, " ONE("api_group") ", " ONE("version") ", " \
 	ONE("kind") ", " ONE("namespace") ", " ONE("name") ", " \
-	ONE_STATE("object") ", " ONE_STATE("previous") \
+	ONE_STATE("object") ", " ONE("origin") ", ordinal, " ONE_STATE("previous") \
 	" FROM (SELECT resource_version, ordinal, type, api_group, version, kind, namespace, name," \
-	" object, NULL::pg_catalog.jsonb AS previous" origin " FROM " events \
+	" object, NULL::pg_catalog.jsonb AS previous, " origin " AS origin FROM " events \
 	" UNION ALL" \
 	" SELECT resource_version, ordinal, type, api_group, version, kind, namespace, name," \
-	" NULL::pg_catalog.jsonb, previous" origin " FROM " states ") AS state" \
+	" NULL::pg_catalog.jsonb, previous, " origin " FROM " states ") AS state" \
 	" WHERE resource_version OPERATOR(pg_catalog.>) $1" QUERY_FILTER origin_filter \
 	" GROUP BY resource_version, ordinal" QUERY_ORDER
 
-static WatchQuery judged_query = {JUDGED_QUERY("store.events", "store.states", "", "")};
+static WatchQuery judged_query = {JUDGED_QUERY("store.events", "store.states", OF_SQL, "")};
 
-#define STATE_QUERY(objects, origin_filter) \
+#define STATE_QUERY(objects, origin, origin_filter) \
 	"SELECT 'ADDED'::pg_catalog.text, resource_version, api_group, version, kind, namespace, name," \
-	" object, NULL::pg_catalog.jsonb" \
+	" object, " origin ", NULL::pg_catalog.int4, NULL::pg_catalog.jsonb" \
 	" FROM " objects " WHERE resource_version OPERATOR(pg_catalog.>) $1" QUERY_FILTER \
 	origin_filter " ORDER BY " SQL_KEY_ORDER
 
-static WatchQuery state_query = {STATE_QUERY("store.resources", "")};
+static WatchQuery state_query = {STATE_QUERY("store.resources", OF_SQL, "")};
 
 /* With objects of API servers; these are judged in the same way. */
 static WatchQuery object_changes_query = {
-	JUDGED_QUERY("store.object_events", "store.object_states", ", origin", ORIGIN_FILTER)
+	JUDGED_QUERY("store.object_events", "store.object_states", "origin", ORIGIN_FILTER)
 };
-static WatchQuery objects_query = {STATE_QUERY("store.objects", ORIGIN_FILTER)};
+static WatchQuery objects_query = {STATE_QUERY("store.objects", "origin", ORIGIN_FILTER)};
 
 /* ------------------------------------------------------------------------
  * Arguments
@@ -239,7 +259,10 @@ check_can_wait(const WatchRequest *request)
 	if (request->timeout_ms == 0)
 		return;
 	api_check_can_wait("store.watch()", "Use isolation level \"read committed\", or a timeout of 0.");
-	api_check_member("store.watch() with a timeout");
+	if (RecoveryInProgress())
+		api_begin_read();		/* refuses unless reads are local */
+	else if (!status_is_removed())	/* check_current() reports that */
+		api_check_member("store.watch() with a timeout");
 }
 
 /* ------------------------------------------------------------------------
@@ -298,10 +321,29 @@ read_event(TupleTableSlot *slot, WatchEvent *event)
 	event->previous = column_object(slot, QUERY_PREVIOUS);
 }
 
+/* Add the held row to the result, if there is one. */
+static void
+release_row(WatchReceiver *receiver, bool is_last)
+{
+	ReturnSetInfo *result = receiver->result;
+	Datum		values[WATCH_COLUMNS];
+	bool		isnull[WATCH_COLUMNS];
+
+	if (receiver->held == NULL)
+		return;
+	heap_deform_tuple(receiver->held, result->setDesc, values, isnull);
+	values[WATCH_LAST] = BoolGetDatum(is_last);
+	isnull[WATCH_LAST] = false;
+	tuplestore_putvalues(result->setResult, result->setDesc, values, isnull);
+	heap_freetuple(receiver->held);
+	receiver->held = NULL;
+}
+
 /* Return an event, with the object itself: its place in the history may be emptied any time. */
 static void
 return_row(WatchReceiver *receiver, TupleTableSlot *slot, const WatchEvent *event)
 {
+	ReturnSetInfo *result = receiver->result;
 	Datum		values[WATCH_COLUMNS];
 	bool		isnull[WATCH_COLUMNS];
 
@@ -310,7 +352,17 @@ return_row(WatchReceiver *receiver, TupleTableSlot *slot, const WatchEvent *even
 	values[WATCH_TYPE] = CStringGetTextDatum(event->type);
 	values[WATCH_OBJECT] = JsonbPGetDatum(definition_add_defaults(&event->key, event->object));
 	isnull[WATCH_OBJECT] = false;
-	tuplestore_putvalues(receiver->result->setResult, receiver->result->setDesc, values, isnull);
+	isnull[WATCH_LAST] = true;
+	release_row(receiver, (uint64) event->resource_version != receiver->last);
+	if (result->setDesc->natts == WATCH_COLUMNS && !isnull[WATCH_ORDINAL])
+	{
+		MemoryContext old = MemoryContextSwitchTo(result->econtext->ecxt_per_query_memory);
+
+		receiver->held = heap_form_tuple(result->setDesc, values, isnull);
+		MemoryContextSwitchTo(old);
+	}
+	else
+		tuplestore_putvalues(result->setResult, result->setDesc, values, isnull);
 	receiver->n_rows++;
 	receiver->last = (uint64) event->resource_version;
 }
@@ -381,6 +433,7 @@ return_bookmark(WatchReceiver *receiver, uint64 index)
 	Datum		values[WATCH_COLUMNS] = {0};
 	bool		isnull[WATCH_COLUMNS];
 
+	release_row(receiver, true);
 	memset(isnull, true, sizeof(isnull));
 	values[WATCH_TYPE] = CStringGetTextDatum("BOOKMARK");
 	values[WATCH_RESOURCE_VERSION] = Int64GetDatum((int64) index);
@@ -546,18 +599,81 @@ check_epoch(uint64 epoch)
 				 errhint("Restart from the current state with store.watch(0).")));
 }
 
+/* Have the cluster confirm that this member is current.  Returns why it is not, or NULL. */
+static const char *
+confirm_current(void)
+{
+	uint64		now = monotonic_ms();
+	uint64		deadline = now + store_request_timeout;
+	uint64		index;
+
+	if (status_is_removed())
+		return "It was removed from its cluster.";
+	if (now < pg_atomic_read_u64(&progress->confirmed_ms) + CONFIRMED_FOR_MS)
+		return NULL;
+	if (!read_index_sleep(deadline, &index))
+		return status_is_detached() ? "It is detached from its cluster." :
+			"It has not reached a leader within store.request_timeout.";
+	if (!api_sleep_until_applied(index, deadline))
+		return "It has not applied the committed changes within store.request_timeout.";
+	pg_atomic_write_u64(&progress->confirmed_ms, now);
+	return NULL;
+}
+
+/* Raise RS503 if this member may be missing changes.  Needs no snapshot. */
+static void
+check_current(uint64 epoch)
+{
+	const char *problem;
+
+	if (store_read_consistency == READ_LOCAL || RecoveryInProgress() ||
+		!settings_in_store_database())
+		return;
+	problem = confirm_current();
+	check_epoch(epoch);
+	if (problem != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_STORE_UNAVAILABLE),
+				 errmsg("cannot watch on this node, because it may be missing changes"),
+				 errdetail("%s", problem),
+				 errhint("Resume on another member, or set store.read_consistency to local to "
+						 "watch this node's data.")));
+}
+
+static uint64
+next_check(uint64 deadline)
+{
+	return Min(deadline, monotonic_ms() + CONFIRM_EVERY_MS);
+}
+
 /* Wait until this node is where the client was, on another node perhaps. */
 static void
-wait_for_since(const WatchRequest *request, ReturnSetInfo *result)
+wait_for_since(const WatchRequest *request, ReturnSetInfo *result, uint64 epoch, uint64 deadline)
 {
 	StatementPause pause;
 
-	if (request->timeout_ms == 0 ||
-		pg_atomic_read_u64(&progress->applied_index) >= request->since)
+	if (api_applied_index() >= request->since)
 		return;
 	statement_pause(result, &pause);
-	api_wait_applied((int64) request->since, request->timeout_ms);
+	while (!api_sleep_until_applied(request->since, next_check(deadline)) &&
+		   monotonic_ms() < deadline)
+		check_current(epoch);
 	statement_resume(&pause);
+}
+
+/* Do as watchers_sleep(), while this member is current.  A standby wakes for every change. */
+static bool
+sleep_until_change(uint64 *complete, uint64 epoch, uint64 deadline)
+{
+	if (RecoveryInProgress())
+		return monotonic_ms() < deadline && api_sleep_until_applied(*complete + 1, deadline);
+	while (!watchers_sleep(complete, next_check(deadline)))
+	{
+		check_current(epoch);
+		if (monotonic_ms() >= deadline)
+			return false;
+	}
+	return true;
 }
 
 /*
@@ -578,12 +694,17 @@ watch(const WatchRequest *request, WatchReceiver *receiver, uint64 epoch,
 
 		complete = read_changes(request, complete, receiver);
 		check_epoch(epoch);
-		if (receiver->n_rows > 0 || request->timeout_ms == 0)
+		if (receiver->n_rows > 0)
 			return complete;
+		if (request->timeout_ms == 0)
+		{
+			check_current(epoch);
+			return complete;
+		}
 
 		receiver->is_synced = true;
 		statement_pause(receiver->result, &pause);
-		woken = watchers_sleep(&complete, deadline);
+		woken = sleep_until_change(&complete, epoch, deadline);
 		statement_resume(&pause);
 		check_epoch(epoch);
 		if (woken)
@@ -611,7 +732,7 @@ watch_and_wait(const WatchRequest *request, WatchReceiver *receiver, uint64 epoc
 	foreach(lc, request->kinds)
 		wanted.kinds |= watch_set_of(((ResourceKey *) lfirst(lc))->kind, NULL).kinds;
 
-	wait_for_since(request, receiver->result);
+	wait_for_since(request, receiver->result, epoch, deadline);
 	watchers_begin(&wanted);
 	PG_TRY();
 	{
@@ -641,6 +762,7 @@ store_watch(PG_FUNCTION_ARGS)
 
 	if (request.since == 0)
 	{
+		check_current(epoch);
 		complete = read_state(&request, &receiver);
 		if (receiver.n_rows == 0 && PG_ARGISNULL(3))
 			tell_others(&request);

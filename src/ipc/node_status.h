@@ -264,6 +264,9 @@ typedef struct SharedProgress
 	/* how often the configuration was reloaded; launcher.  See worker_check(). */
 	pg_atomic_uint32 reloads;
 
+	/* when a watch last found this node current, by monotonic_ms(); any backend */
+	pg_atomic_uint64 confirmed_ms;
+
 	/* how far events were published; notify worker */
 	pg_atomic_uint64 notified_index;
 

@@ -74,9 +74,8 @@ is_settled(void)
 	return pg_atomic_read_u64(&shared->answered) == pg_atomic_read_u64(&shared->asked);
 }
 
-/* Take part in the next question; its number. */
-static uint64
-join_next(void)
+uint64
+read_index_request(void)
 {
 	uint64		question = pg_atomic_read_u64(&shared->asked) + 1;
 
@@ -91,7 +90,7 @@ join_next(void)
 bool
 read_index_sleep(uint64 deadline, uint64 *index)
 {
-	uint64		question = join_next();
+	uint64		question = read_index_request();
 	ConditionVariable *answer = &shared->answers[question % N_QUESTIONS];
 	bool		answered;
 
@@ -103,6 +102,15 @@ read_index_sleep(uint64 deadline, uint64 *index)
 	pg_read_barrier();
 	*index = pg_atomic_read_u64(&shared->index);
 	return answered;
+}
+
+uint64
+read_index_poll(uint64 question)
+{
+	if (pg_atomic_read_u64(&shared->answered) < question)
+		return 0;
+	pg_read_barrier();
+	return pg_atomic_read_u64(&shared->index);
 }
 
 /* Tell whether to ask now; one that got no answer is asked again at once. */

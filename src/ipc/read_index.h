@@ -30,6 +30,13 @@ extern const SharedMemory read_index_memory;
 extern bool read_index_sleep(uint64 deadline, uint64 *index);
 
 /*
+ * Do the same without sleeping: take part in the next question, and poll with its
+ * number for the index, which is 0 until there is an answer.
+ */
+extern uint64 read_index_request(void);
+extern uint64 read_index_poll(uint64 question);
+
+/*
  * For the raft worker.
  *
  * read_index_ask(): the number of the question to ask now, 0 if there is none.

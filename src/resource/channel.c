@@ -138,6 +138,8 @@ parse_plain(const char *name, Scope *scope)
 		scope->kind = kind[0] != '\0' ? kind : NULL;
 		scope->namespace = namespace;
 	}
+	if (strcmp(name, CHANNEL_OF_BOOKMARKS) == 0)
+		return CHANNEL_BOOKMARKS;
 	return is_sql ? CHANNEL_PLAIN_SQL : CHANNEL_PLAIN;
 }
 

@@ -7,7 +7,8 @@
  *	[sql], [sql].KIND, [sql].KIND.NAMESPACE		their SQL resources only (listen_hook.c)
  *	store/ORIGIN:GROUP:KIND:NAMESPACE			scoped: as narrow as any grant
  *
- * Each name can end in "/key", for payloads without the object.
+ * Each name can end in "/key", for payloads without the object.  One more channel,
+ * store/bookmarks, carries no events; it tells how far all the others are complete.
  *
  * In a scoped name, "*" is any value, but for KIND it excludes Secrets.  ORIGIN is "sql",
  * "api" for all API servers, "*" for both, or a key prefix.  A value that is long or has
@@ -30,6 +31,7 @@
 #define CHANNEL_SQL_PREFIX	"[sql]"
 #define CHANNEL_PREFIX_LENGTH	(sizeof(CHANNEL_PREFIX) - 1)
 #define CHANNEL_KEY_SUFFIX	"/key"
+#define CHANNEL_OF_BOOKMARKS	CHANNEL_PREFIX "/bookmarks"
 
 /*
  * The shape of a scoped channel says which of its fields have a value.  An event belongs to
@@ -38,7 +40,8 @@
 #define CHANNEL_SCOPED_SHAPES	32
 #define CHANNEL_PLAIN			CHANNEL_SCOPED_SHAPES
 #define CHANNEL_PLAIN_SQL		(CHANNEL_SCOPED_SHAPES + 1)
-#define CHANNEL_SHAPES			(CHANNEL_SCOPED_SHAPES + 2)
+#define CHANNEL_BOOKMARKS		(CHANNEL_SCOPED_SHAPES + 2)
+#define CHANNEL_SHAPES			(CHANNEL_SCOPED_SHAPES + 3)
 
 /* Tell whether a name is reserved: one of the prefixes, followed by nothing, "." or "/". */
 extern bool channel_is_reserved(const char *name);

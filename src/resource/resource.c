@@ -144,7 +144,7 @@ check_name(const char *what, const char *s, ObjectError *error)
 }
 
 /* Match [A-Z][A-Za-z0-9]*, as Kubernetes' conventions for types have it */
-static bool
+bool
 is_kind(const char *s)
 {
 	int			length = strlen(s);

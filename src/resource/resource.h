@@ -126,6 +126,7 @@ extern bool is_server_managed(const JsonbValue *key);
 extern Jsonb *object_content(Jsonb *object);
 
 extern bool is_dns_subdomain(const char *s, int length);
+extern bool is_kind(const char *s);
 
 /*
  * Tell whether a kind is valid for custom resources but not CamelCase, like "postgresql".

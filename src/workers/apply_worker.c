@@ -265,6 +265,7 @@ publish(void)
 		pg_atomic_write_u64(&progress->last_event, worker.last_event);
 	if (worker.last_event != 0 && watch_sets_meet(state_machine_changes(), &worker.registrations))
 		pg_atomic_write_u64(&progress->registered_index, worker.applied);
+	pg_write_barrier();			/* bookmarks rely on last_event moving first */
 	pg_atomic_write_u64(&progress->applied_index, worker.applied);
 	for (uint32 i = 0; i < worker.n_answers; i++)
 		send_answer(&worker.answers[i]);
@@ -470,8 +471,9 @@ start_from(const Opening *opening)
 	pg_atomic_write_u64(&progress->answered_index, worker.applied);
 	worker.jump_base = opening->jump_base;
 	publish_floor(position->floor);
-	pg_atomic_write_u64(&progress->applied_index, worker.applied);
 	pg_atomic_write_u64(&progress->last_event, worker.last_event);
+	pg_write_barrier();
+	pg_atomic_write_u64(&progress->applied_index, worker.applied);
 	watchers_wake_marked(worker.applied);
 	request_wake_applied(worker.applied);
 }

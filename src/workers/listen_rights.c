@@ -81,6 +81,10 @@ may_listen(const Listening *which)
 		access = policy_event_access(&scope);
 	}
 	return_to(caller);
+
+	/* A bookmark shows only a revision, as store.barrier() does to every reader. */
+	if (which->shape == CHANNEL_BOOKMARKS)
+		return access != ACCESS_NONE;
 	return access == ACCESS_ALL;
 }
 

@@ -24,8 +24,14 @@
  * notices, too.  The events
  * of one transaction have one index: they are published together, in the order
  * of its operations, and from the second one on "previous" is that same index.
- * Those behind the first operation carry their position as "ordinal", so that
- * no two payloads are equal (PostgreSQL would fold them into one).
+ * Each carries its position as "ordinal", so that no two payloads are equal
+ * (PostgreSQL would fold them into one).  "last" marks a transaction's final event
+ * on a channel, so its notifications are held back until all have been seen.
+ *
+ * A bookmark says that all events up to its index have been published, on all
+ * channels.  One channel serves for that, because a session gets notifications in
+ * the order of their commits.  A bookmark is sent only after the cluster has
+ * confirmed that this member is current, so silence means that it is not.
  *
  * Copyright (c) 2026, store contributors
  *
@@ -36,7 +42,9 @@
 #include "access/detoast.h"
 #include "catalog/pg_type.h"
 #include "commands/async.h"
+#include "common/clock.h"
 #include "executor/spi.h"
+#include "ipc/read_index.h"
 #include "lib/stringinfo.h"
 #include "workers/listen_rights.h"
 #include "storage/key_store.h"
@@ -74,7 +82,28 @@
 /* So many channels may be remembered before those without listeners are forgotten. */
 #define MIN_CHANNELS	1024
 
+/* Between two bookmarks, and between two looks whether the next one is confirmed. */
+#define BOOKMARK_MS		1000
+#define CONFIRM_POLL_MS	50
+
+/* What a payload needs besides the formatted parts, at most. */
+#define PAYLOAD_REST	sizeof("18446744073709551615\",\"last\":false}")
+
+/* With names of so many bytes, a payload fits even if each byte needs an escape. */
+#define SHORT_NAME		253
+
 #define SHAPE_BIT(shape)	(UINT64CONST(1) << (shape))
+
+/* An event on a channel, held back until the end of its transaction. */
+typedef struct Notification
+{
+	char	   *channel;		/* NULL: no listeners, in these two */
+	char	   *key_channel;
+	char	   *head;			/* of the payload, up to "last" */
+	bool		is_last;
+	char	   *key;
+	char	   *object;
+} Notification;
 
 /* The newest event of a channel that has listeners. */
 typedef struct ChannelEntry
@@ -82,6 +111,7 @@ typedef struct ChannelEntry
 	char		name[NAMEDATALEN];	/* hash key; without suffix */
 	int			shape;
 	uint64		previous;
+	Notification *held;			/* of that event, while its transaction lasts */
 } ChannelEntry;
 
 /* The event that is being published. */
@@ -93,11 +123,21 @@ typedef struct Event
 	Scope		scope;			/* the narrowest one that includes it */
 } Event;
 
+/* The next bookmark. */
+static struct
+{
+	uint64		due_ms;
+	uint64		question;		/* of read_index.h; 0: not asked yet */
+	uint64		index;			/* that it must reach; 0: not answered yet */
+}			bookmark;
+
 static struct
 {
 	uint64		notified;		/* done up to this index, which had an event */
+	uint64		skipped;		/* events up to here may not have been published */
 	uint64		shapes;			/* listeners_shapes() for this batch */
 	HTAB	   *channels;
+	ChannelEntry root;			/* of CHANNEL_PREFIX, which is not in the table */
 	long		max_channels;	/* entries before some are forgotten */
 	bool		with_keys;		/* do the plans look for objects of API servers? */
 	SPIPlanPtr	events_plan;
@@ -106,6 +146,8 @@ static struct
 	StringInfoData key;			/* what follows */
 	StringInfoData object;		/* what follows that, empty if it does not fit */
 	bool		object_formatted;
+	List	   *held;			/* Notifications of the current transaction, */
+	MemoryContext held_context; /* in this */
 	StringInfoData payload;
 	uint64		n_published;	/* notifications of this batch, */
 	uint64		n_bytes;		/* and the bytes of their payloads */
@@ -184,43 +226,60 @@ prepare_plans(void)
 }
 
 static void
-append_field(StringInfo to, const char *name, const char *value)
+append_field(StringInfo to, const char *name, const char *value, int max_length)
 {
 	appendStringInfo(to, "\"%s\":", name);
 	if (value == NULL)
 		appendStringInfoString(to, "null");
 	else
-		escape_json(to, value);
+		escape_json(to, pnstrdup(value, pg_mbcliplen(value, strlen(value), max_length)));
+}
+
+static void
+format_key(const Event *event, int max_length)
+{
+	static const char *const fields[] = {"group", "version", "kind", "namespace", "name"};
+
+	resetStringInfo(&worker.key);
+	appendStringInfoChar(&worker.key, ',');
+	append_field(&worker.key, "origin", event->scope.origin ? event->scope.origin : SQL_ORIGIN,
+				 max_length);
+	appendStringInfoString(&worker.key, ",\"key\":");
+	for (int i = 0; i < lengthof(fields); i++)
+	{
+		appendStringInfoChar(&worker.key, i == 0 ? '{' : ',');
+		append_field(&worker.key, fields[i], SPI_getvalue(event->row, event->desc, 3 + i),
+					 max_length);
+	}
+	appendStringInfoChar(&worker.key, '}');
+}
+
+static bool
+payload_fits(void)
+{
+	return worker.head.len + worker.key.len + worker.object.len + PAYLOAD_REST <= PAYLOAD_LIMIT;
 }
 
 /* Format the parts of the payload that all channels share. */
 static void
-format_event(HeapTuple row, TupleDesc desc, uint64 index)
+format_event(const Event *event)
 {
 	bool		isnull;
-	int32		ordinal = DatumGetInt32(SPI_getbinval(row, desc, 9, &isnull));
+	int32		ordinal = DatumGetInt32(SPI_getbinval(event->row, event->desc, 9, &isnull));
 
 	resetStringInfo(&worker.head);
-	appendStringInfo(&worker.head, "{\"type\":\"%s\",\"resourceVersion\":\"" UINT64_FORMAT "\",",
-					 SPI_getvalue(row, desc, 2), index);
-	if (ordinal > 0)
-		appendStringInfo(&worker.head, "\"ordinal\":%d,", ordinal);
-	appendStringInfoString(&worker.head, "\"previous\":\"");
-
-	resetStringInfo(&worker.key);
-	appendStringInfoString(&worker.key, "\",\"key\":{");
-	append_field(&worker.key, "group", SPI_getvalue(row, desc, 3));
-	appendStringInfoChar(&worker.key, ',');
-	append_field(&worker.key, "version", SPI_getvalue(row, desc, 4));
-	appendStringInfoChar(&worker.key, ',');
-	append_field(&worker.key, "kind", SPI_getvalue(row, desc, 5));
-	appendStringInfoChar(&worker.key, ',');
-	append_field(&worker.key, "namespace", SPI_getvalue(row, desc, 6));
-	appendStringInfoChar(&worker.key, ',');
-	append_field(&worker.key, "name", SPI_getvalue(row, desc, 7));
-	appendStringInfoChar(&worker.key, '}');
+	appendStringInfo(&worker.head,
+					 "{\"type\":\"%s\",\"resourceVersion\":\"" UINT64_FORMAT "\",\"ordinal\":%d,"
+					 "\"previous\":\"",
+					 SPI_getvalue(event->row, event->desc, 2), event->index, ordinal);
 	resetStringInfo(&worker.object);
 	worker.object_formatted = false;
+
+	/* An etcd key full of control characters must not stop all notifications. */
+	format_key(event, INT_MAX);
+	if (!payload_fits())
+		format_key(event, SHORT_NAME);
+	Assert(payload_fits());
 }
 
 /* Format the object, once for all channels, unless it cannot fit. */
@@ -241,26 +300,63 @@ format_object(HeapTuple row, TupleDesc desc)
 	object = DatumGetJsonbP(value);
 	appendStringInfoString(&worker.object, ",\"object\":");
 	(void) JsonbToCString(&worker.object, &object->root, VARSIZE(object));
-
-	/* 20: the longest value of "previous"; 1: the closing brace */
-	if (worker.head.len + 20 + worker.key.len + worker.object.len + 1 >= PAYLOAD_LIMIT)
+	if (!payload_fits())
 		resetStringInfo(&worker.object);
 }
 
+/* Send worker.payload. */
 static void
-publish(const char *channel, uint64 previous, const StringInfo object)
+notify(const char *channel)
 {
-	resetStringInfo(&worker.payload);
-	appendBinaryStringInfo(&worker.payload, worker.head.data, worker.head.len);
-	appendStringInfo(&worker.payload, UINT64_FORMAT, previous);
-	appendBinaryStringInfo(&worker.payload, worker.key.data, worker.key.len);
-	if (object != NULL)
-		appendBinaryStringInfo(&worker.payload, object->data, object->len);
-	appendStringInfoChar(&worker.payload, '}');
 	Async_Notify(channel, worker.payload.data);
 	notify_queue_added(worker.payload.len + NAMEDATALEN);
 	worker.n_published++;
 	worker.n_bytes += worker.payload.len;
+}
+
+static void
+publish(const char *channel, const Notification *held, const char *object)
+{
+	if (channel == NULL)
+		return;
+	resetStringInfo(&worker.payload);
+	appendStringInfo(&worker.payload, "%s%s%s%s}", held->head, held->is_last ? "true" : "false",
+					 held->key, object);
+	notify(channel);
+}
+
+/* Hold back the formatted event for a channel, its twin without objects, or both. */
+static Notification *
+hold(const char *channel, const char *key_channel, uint64 previous)
+{
+	MemoryContext old = MemoryContextSwitchTo(worker.held_context);
+	Notification *held = palloc(sizeof(Notification));
+
+	held->channel = channel ? pstrdup(channel) : NULL;
+	held->key_channel = key_channel ? pstrdup(key_channel) : NULL;
+	held->head = psprintf("%s" UINT64_FORMAT "\",\"last\":", worker.head.data, previous);
+	held->is_last = true;
+	held->key = pstrdup(worker.key.data);
+	held->object = channel ? pstrdup(worker.object.data) : NULL;
+	worker.held = lappend(worker.held, held);
+	MemoryContextSwitchTo(old);
+	return held;
+}
+
+static void
+publish_held(void)
+{
+	ListCell   *lc;
+
+	foreach(lc, worker.held)
+	{
+		const Notification *held = lfirst(lc);
+
+		publish(held->channel, held, held->object);
+		publish(held->key_channel, held, "");
+	}
+	worker.held = NIL;
+	MemoryContextReset(worker.held_context);
 }
 
 /*
@@ -392,7 +488,7 @@ publish_on(const char *channel, int shape, const Scope *scope, const Event *even
 	bool		whole = listeners_has(channel);
 	char		with_key[NAMEDATALEN];
 	bool		key_only;
-	uint64		previous;
+	ChannelEntry *entry;
 
 	key_only = join_name(with_key, channel, "", CHANNEL_KEY_SUFFIX) && listeners_has(with_key);
 	if (!whole && !key_only)
@@ -403,23 +499,15 @@ publish_on(const char *channel, int shape, const Scope *scope, const Event *even
 	}
 
 	if (worker.key.len == 0)
-		format_event(event->row, event->desc, event->index);
-	if (is_root)
-		previous = worker.notified;
-	else
-	{
-		ChannelEntry *entry = find_channel(channel, shape, scope, event->index);
-
-		previous = entry->previous;
-		entry->previous = event->index;
-	}
+		format_event(event);
 	if (whole)
-	{
 		format_object(event->row, event->desc);
-		publish(channel, previous, &worker.object);
-	}
-	if (key_only)
-		publish(with_key, previous, NULL);
+	entry = is_root ? &worker.root : find_channel(channel, shape, scope, event->index);
+	if (entry->previous == event->index)
+		entry->held->is_last = false;
+	entry->held = hold(whole ? channel : NULL, key_only ? with_key : NULL,
+					   is_root ? worker.notified : entry->previous);
+	entry->previous = event->index;
 }
 
 /* Publish an event on PREFIX, PREFIX.KIND and PREFIX.KIND.NAMESPACE. */
@@ -487,6 +575,8 @@ publish_events(const SPITupleTable *rows, uint64 n)
 		uint64		index = (uint64) DatumGetInt64(SPI_getbinval(rows->vals[i], rows->tupdesc, 1,
 																 &isnull));
 
+		if (index != worker.notified)
+			publish_held();
 		if (worker.n_bytes > BATCH_BYTES && index != worker.notified)
 			break;
 		MemoryContextSwitchTo(event_context);
@@ -494,12 +584,13 @@ publish_events(const SPITupleTable *rows, uint64 n)
 		MemoryContextSwitchTo(caller);
 		MemoryContextReset(event_context);
 	}
+	publish_held();
 }
 
 static void
 go_on_after(uint64 index)
 {
-	worker.notified = index;
+	worker.notified = worker.skipped = index;
 	forget_channels(PG_UINT64_MAX);
 	pg_atomic_write_u64(&progress->notified_index, index);
 }
@@ -532,6 +623,26 @@ skip_gone(void)
 	return true;
 }
 
+/* Begin a transaction that may notify and return 0, or return how long to wait for that. */
+static long
+begin_publishing(const char *activity)
+{
+	long		delay = notify_queue_delay();
+
+	if (delay > 0)
+		return delay;
+	worker.n_published = worker.n_bytes = 0;
+	worker_begin(activity);
+	if (!listen_rights_enforce())
+	{
+		status_set_problem(PROBLEM_QUEUE, "notifications wait until a session that lost its "
+										  "LISTEN privilege ends");
+		worker_commit();
+		return END_MS;
+	}
+	return 0;
+}
+
 /*
  * Publish up to a batch, and move the position after the commit.  Returns how
  * long to sleep then: 0 not at all, -1 until there is more.
@@ -552,19 +663,9 @@ publish_batch(void)
 		status_set_problem(PROBLEM_QUEUE, NULL);
 		return -1;
 	}
-	delay = notify_queue_delay();
+	delay = begin_publishing("publishing events");
 	if (delay > 0)
 		return delay;
-
-	worker.n_published = worker.n_bytes = 0;
-	worker_begin("publishing events");
-	if (!listen_rights_enforce())
-	{
-		status_set_problem(PROBLEM_QUEUE, "notifications wait until a session that lost its "
-										  "LISTEN privilege ends");
-		worker_commit();
-		return END_MS;
-	}
 	SPI_connect();
 	prepare_plans();
 	update_shapes();
@@ -602,6 +703,57 @@ publish_batch(void)
 	return 0;
 }
 
+/* Return the index up to which no event is left to publish. */
+static uint64
+complete_index(void)
+{
+	uint64		applied = pg_atomic_read_u64(&progress->applied_index);
+
+	pg_read_barrier();
+	if (worker.notified < pg_atomic_read_u64(&progress->last_event))
+		return worker.notified;
+	return Max(worker.notified, applied);
+}
+
+/*
+ * Publish a bookmark if one is due, once it covers all writes that were acknowledged by then.
+ * Returns how long to sleep, like publish_batch().  It polls, so that no event has to wait.
+ */
+static long
+publish_bookmark(void)
+{
+	uint64		complete = complete_index();
+	long		delay = deadline_left_ms(bookmark.due_ms);
+
+	if (!(listeners_shapes() & SHAPE_BIT(CHANNEL_BOOKMARKS)))
+	{
+		bookmark.question = bookmark.index = 0;
+		return -1;
+	}
+	if (delay > 0)
+		return delay;
+	if (bookmark.question == 0)
+		bookmark.question = read_index_request();
+	if (bookmark.index == 0)
+		bookmark.index = read_index_poll(bookmark.question);
+	if (bookmark.index == 0 || complete < bookmark.index)
+		return CONFIRM_POLL_MS;
+
+	delay = begin_publishing("publishing a bookmark");
+	if (delay > 0)
+		return delay;
+	resetStringInfo(&worker.payload);
+	appendStringInfo(&worker.payload,
+					 "{\"type\":\"BOOKMARK\",\"resourceVersion\":\"" UINT64_FORMAT "\","
+					 "\"previous\":\"" UINT64_FORMAT "\",\"last\":true}",
+					 complete, worker.skipped);
+	notify(CHANNEL_OF_BOOKMARKS);
+	worker_commit();
+	bookmark.question = bookmark.index = 0;
+	bookmark.due_ms = monotonic_ms() + BOOKMARK_MS;
+	return BOOKMARK_MS;
+}
+
 static void
 open_notifier(void)
 {
@@ -613,6 +765,8 @@ open_notifier(void)
 	initStringInfo(&worker.key);
 	initStringInfo(&worker.object);
 	initStringInfo(&worker.payload);
+	worker.held_context = AllocSetContextCreate(CurrentMemoryContext, "store notifications",
+												ALLOCSET_DEFAULT_SIZES);
 
 	worker_begin("opening the history");
 	state_machine_inspect();
@@ -623,7 +777,7 @@ open_notifier(void)
 	/* An event from before a jump, as "previous", would hide the gap from an old listener. */
 	worker.notified = Max(worker.notified, history_jump_base(GetActiveSnapshot()));
 	worker_commit();
-	pg_atomic_write_u64(&progress->notified_index, worker.notified);
+	go_on_after(worker.notified);
 }
 
 static void
@@ -647,9 +801,13 @@ store_notify_main(Datum arg)
 	for (;;)
 	{
 		long		delay;
+		long		bookmark_delay;
 
 		worker_check();
 		delay = publish_batch();
+		bookmark_delay = publish_bookmark();
+		if (delay < 0 || (bookmark_delay >= 0 && bookmark_delay < delay))
+			delay = bookmark_delay;
 		if (delay != 0)
 			worker_sleep(delay);
 	}

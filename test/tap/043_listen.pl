@@ -185,7 +185,7 @@ $node->safe_psql('postgres', 'SELECT pg_terminate_backend(' . pid_of($all) . ', 
 is(is_published(), 'not published', 'nor those who have been terminated');
 $node->safe_psql('postgres', 'CREATE DATABASE elsewhere');
 my $elsewhere = $node->background_psql('elsewhere');
-$elsewhere->query_safe('LISTEN store');
+$elsewhere->query_safe('SET client_min_messages = error; LISTEN store');
 is(is_published(), 'not published', 'nor who is in another database');
 $elsewhere->quit;
 $keeper->query_safe('COMMIT');
@@ -253,7 +253,9 @@ is(scalar @gaps, 1, 'there is one gap in the chain') or diag(explain(\@gaps, ver
 cmp_ok($gaps[0][1], '>', $gaps[0][0], 'it says that something is missing');
 my ($state) = StoreCluster::sqlstate($node, "SELECT store.watch($gaps[0][0])");
 is($state, 'RS410', 'and who asks what it was learns that it is gone');
-$_->quit for $all, $stuck, $sync;
+my $marks = listener('store/bookmarks');
+is((hear_until($marks, $last))[0][1]{previous}, $gaps[0][1], 'a bookmark shows the gap, too');
+$_->quit for $all, $stuck, $sync, $marks;
 
 # What an API server stores as a value of a key is heard like what SQL has written.
 $pods = listener('store.Pod.mine');

@@ -162,6 +162,7 @@ my @calls = (
 		resource_version => 4, label_selector => 'a=b,c notin (d),!x',
 		resource_version_match => 'Exact')},
 	q{SELECT store.watch(0), store.watch(0, 'Pod', 'n', label_selector => 'a=b')},
+	q{SELECT store.watch_events(0), store.watch_events(2)},
 	q{SELECT store.watch(2), store.watch(2, 'Pod', 'n', 'v1', 'a=b', 'metadata.name=a', 1)},
 	q{SELECT store.txn('[{"key": {"apiVersion": "v1", "kind": "Pod", "namespace": "n", "name": "a"},
 		"exists": true}]', '[]')},

@@ -3,7 +3,8 @@
 #   make watch-check [MINUTES=5] [SEED=n] [RATE=60]
 #
 # It needs servers, which test/tap/041_watch_check.pl starts from what is
-# installed; "make tap" runs that for half a minute.
+# installed; "make tap" runs that for half a minute.  Then 510_watch_failover.pl
+# takes the example clients through partitions and member removals for as long.
 
 WATCH_DIR := $(patsubst %/,%,$(dir $(lastword $(MAKEFILE_LIST))))
 WATCH_CC ?= $(CC)
@@ -23,15 +24,19 @@ build/watch_check: $(WATCH_C) $(WATCH_DIR)/watch.h $(WATCH_LIB)/check.h
 	$(WATCH_CC) $(WATCH_CFLAGS) -I$(WATCH_LIBPQ) -o $@ $(WATCH_C) \
 		-L$(shell $(PG_CONFIG) --libdir) -lpq
 
-# As its head says how to build it, and with warnings.
-build/watch_example: $(WATCH_DIR)/../../examples/watch.c
+# As their heads say how to build them, and with warnings.
+WATCH_EXAMPLES = build/watch_example build/listen_example
+
+$(WATCH_EXAMPLES): build/%_example: $(WATCH_DIR)/../../examples/%.c \
+		$(WATCH_DIR)/../../examples/client.h
 	@mkdir -p build
 	$(WATCH_CC) -Wall -Wextra -Werror -I$(WATCH_LIBPQ) -o $@ $< \
 		-L$(shell $(PG_CONFIG) --libdir) -lpq
 
-tap: build/watch_check build/watch_example
+tap: build/watch_check $(WATCH_EXAMPLES)
 
 .PHONY: watch-check
 watch-check: build/watch_check
 	WATCH_SECONDS=$$(($(MINUTES) * 60)) WATCH_SEED='$(SEED)' WATCH_RATE='$(RATE)' \
-	$(MAKE) tap PROVE_TESTS=test/tap/041_watch_check.pl PROVE_FLAGS=--verbose
+	$(MAKE) tap PROVE_FLAGS=--verbose \
+		PROVE_TESTS='test/tap/041_watch_check.pl test/tap/510_watch_failover.pl'

@@ -72,6 +72,7 @@ my %FUNCTIONS = (
 	retention => [ 'read', '' ], retain => [ 'admin', q{'Pod', NULL}, 'partly' ],
 	quantity => [ 'read', q{'1'} ],
 	read_access => [ 'read', '' ], channel => [ 'read', '' ],
+	watch_events => [ 'read', '0', 'partly' ],
 	restore_index => [ 'trigger', '' ],
 	guard => [ 'trigger', '' ], restore_policy => [ 'trigger', '' ]);
 
