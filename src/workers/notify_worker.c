@@ -175,7 +175,7 @@ static struct
 	" LEFT JOIN store.keys AS k ON k.key = e.key AND k.mod_revision = e.revision" \
 	" LEFT JOIN LATERAL (SELECT * FROM store.key_events AS next" \
 	" WHERE next.key = e.key AND next.revision > e.revision ORDER BY next.revision LIMIT 1) AS n" \
-	" ON k.key IS NULL AND NOT e.deleted WHERE e.kind IS NOT NULL"
+	" ON k.key IS NULL AND NOT e.deleted WHERE e.kind IS NOT NULL AND e.origin <> 'sql'"
 
 /* The origin of a SQL resource is null in these. */
 #define SQL_EVENTS	"(" EVENTS_OF_SQL ") AS event"
@@ -185,7 +185,7 @@ static struct
 #define ALL_IDENTITIES \
 	"(SELECT resource_version, api_group, kind, namespace, origin FROM " SQL_EVENTS " UNION ALL" \
 	" SELECT revision, api_group, kind, namespace, origin FROM store.key_events" \
-	" WHERE kind IS NOT NULL) AS event"
+	" WHERE kind IS NOT NULL AND origin <> 'sql') AS event"
 
 #define EVENTS_QUERY(events, identities) \
 	"SELECT * FROM " events " WHERE resource_version > $1 AND resource_version <=" \

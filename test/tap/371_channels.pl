@@ -136,7 +136,7 @@ sub check_plain_channels
 		[ 'store.Boat first', 'store.Boat second' ],
 		'it survives API servers\' objects, and hears only SQL resources');
 	is($heard[1]{previous}, $heard[0]{resourceVersion}, 'without a gap');
-	is_deeply(names(heard($wide)), [qw(first hidden forged second)],
+	is_deeply(names(heard($wide)), [qw(first hidden second)],
 		'a wider role hears all origins on the same channel');
 	is_deeply(heard_names($both), [ 'store.Boat/key first', 'store.Boat/key second' ],
 		'the suffix works too');
