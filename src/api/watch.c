@@ -261,7 +261,7 @@ check_can_wait(const WatchRequest *request)
 	api_check_can_wait("store.watch()", "Use isolation level \"read committed\", or a timeout of 0.");
 	if (RecoveryInProgress())
 		api_begin_read();		/* refuses unless reads are local */
-	else if (!status_is_removed())	/* check_current() reports that */
+	else if (!status_is_removed())	/* there, reads are local by now */
 		api_check_member("store.watch() with a timeout");
 }
 
@@ -754,6 +754,8 @@ store_watch(PG_FUNCTION_ARGS)
 	uint64		epoch = pg_atomic_read_u64(&progress->epoch);
 	uint64		complete;
 
+	if (status_is_removed())
+		check_current(epoch);	/* at once: it will never be current again */
 	parse_arguments(fcinfo, &request);
 	api_check_serving();
 	check_can_wait(&request);

@@ -217,6 +217,9 @@ sub check_refusals
 		[ map { $session->query($_)->{sqlstate} } @calls, @waits ],
 		[ ('RS503') x (@calls + @waits) ],
 		"$fault: store.watch() raises RS503");
+	is($session->query("SELECT FROM store.watch($start, timeout => '1 s')")->{sqlstate},
+		'RS503', "$fault: even if there are events to return")
+	  if $fault eq 'removal';
 	$session->query('SET store.read_consistency = local');
 	is_deeply(
 		[ map { $session->query($_)->{rows}[0][0] } @calls ],
