@@ -132,6 +132,8 @@ _PG_init(void)
 	member_sessions_init();
 	end_session_init();
 	repeated_call_init();
+	filtered_write_init();
+	write_order_init();
 	launcher_register();
 
 	prev_shmem_request_hook = shmem_request_hook;

@@ -10,8 +10,10 @@
 
 #include "common/store.h"
 
+extern void filtered_write_init(void);	/* filtered_write.c: no writes for discarded rows */
 extern void history_hook_init(void);	/* history.c: no JIT for history queries */
 extern void listen_hook_init(void); /* listen_hook.c: follows LISTEN and UNLISTEN */
 extern void repeated_call_init(void);	/* repeated_call.c: refuses writes that would be repeated */
+extern void write_order_init(void); /* write_order.c: joins write functions last */
 
 #endif							/* STORE_API_HOOKS_H */

@@ -9,9 +9,6 @@
  * then writes as often.  Such copies come from the same place in the text, which
  * tells them from calls that were written one by one.
  *
- * Functions that write are PARALLEL UNSAFE, and return store.result, be they the
- * store's or made of its functions; or they are the store's and return another row.
- *
  * The body of a function in BEGIN ATOMIC, and the actions of a rule, are analyzed
  * where no hook sees them, and are stored without their places in the text.  So
  * they are looked at before that, for "(f(x)).*".
@@ -23,17 +20,14 @@
 #include "common/store.h"
 
 #include "api/hooks.h"
+#include "api/write_calls.h"
 
-#include "access/transam.h"
 #include "catalog/namespace.h"
-#include "catalog/pg_proc.h"
-#include "catalog/pg_type.h"
 #include "nodes/nodeFuncs.h"
 #include "parser/analyze.h"
 #include "parser/parse_node.h"
 #include "tcop/utility.h"
 #include "utils/lsyscache.h"
-#include "utils/syscache.h"
 
 static post_parse_analyze_hook_type prev_post_parse_analyze_hook = NULL;
 
@@ -42,30 +36,6 @@ typedef struct Walk
 	ParseState *pstate;
 	List	   *writes;			/* of FuncExpr: those met so far */
 } Walk;
-
-/* Tell whether a function writes, by what the catalog says of it. */
-static bool
-writes(Oid function)
-{
-	Oid			row;
-	Oid			schema;
-
-	if (function < FirstNormalObjectId)
-		return false;			/* PostgreSQL's own: no look at the catalog */
-	row = get_func_rettype(function);
-	if ((row != RECORDOID && row < FirstNormalObjectId) ||
-		func_parallel(function) != PROPARALLEL_UNSAFE)
-		return false;
-
-	schema = get_namespace_oid(STORE_SCHEMA, true);
-	if (!OidIsValid(schema))
-		return false;
-	if (row == GetSysCacheOid2(TYPENAMENSP, Anum_pg_type_oid, CStringGetDatum("result"),
-							   ObjectIdGetDatum(schema)))
-		return true;
-	return get_func_namespace(function) == schema && type_is_rowtype(row) &&
-		!get_func_retset(function);
-}
 
 static void
 refuse(ParseState *pstate, Oid function, int location)
@@ -91,7 +61,7 @@ find_repeated(Node *node, void *context)
 	if (IsA(node, Query))
 		return query_tree_walker((Query *) node, find_repeated, context,
 								 QTW_IGNORE_JOINALIASES);
-	if (IsA(node, FuncExpr) && writes(((FuncExpr *) node)->funcid))
+	if (IsA(node, FuncExpr) && write_call_is(((FuncExpr *) node)->funcid))
 	{
 		FuncExpr   *call = (FuncExpr *) node;
 		ListCell   *lc;
@@ -122,7 +92,7 @@ find_write(Node *node, void *context)
 															false, false, true);
 
 		for (; candidate != NULL; candidate = candidate->next)
-			if (writes(candidate->oid))
+			if (write_call_is(candidate->oid))
 				refuse((ParseState *) context, candidate->oid, call->location);
 	}
 	return raw_expression_tree_walker(node, find_write, context);
