@@ -86,6 +86,7 @@ DECLARE
 	statement text;
 BEGIN
 	FOREACH pair SLICE 1 IN ARRAY '{{states, events}, {objects, resources},
+		{writable_resources, resources},
 		{object_events, events}, {object_states, states},
 		{retained_events, events}, {retained_states, states}, {retained_key_events, key_events},
 		{retained_events_all, events}, {retained_events_all, states},

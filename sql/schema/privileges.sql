@@ -32,6 +32,11 @@ FROM (VALUES
 	('write', '0.1', 'EXECUTE ON ROUTINE', 'store."create", store.put, store."update", store.patch,
 		store.apply, store."delete", store.txn, store.import, store.register_schema,
 		store.register, store.lead, store.resign, store_internal.take_lease'),
+	('write', '0.3', 'EXECUTE ON ROUTINE', 'store_internal.pending_resources'),
+	('write', '0.3', 'SELECT ON', 'store.writable_resources'),
+	('write', '0.3', 'INSERT ON', 'store.writable_resources'),
+	('write', '0.3', 'UPDATE ON', 'store.writable_resources'),
+	('write', '0.3', 'DELETE ON', 'store.writable_resources'),
 
 	('read-keys', '0.1', 'USAGE ON SCHEMA', 'store_internal'),
 	('read-keys', '0.1', 'EXECUTE ON ROUTINE', 'store_internal.etcd_call, store_internal.etcd_calls,

@@ -106,7 +106,7 @@ store_guard(PG_FUNCTION_ARGS)
 			 errhint("Keys are written by etcd clients; see store.etcd_listen.") :
 			 strcmp(table, "resources") != 0 ?
 			 errhint("Events are recorded by the write functions and removed by compaction.") :
-			 errhint("Use store.create(), store.put(), store.update(), store.patch() or store.delete().")));
+			 errhint("Use the view store.writable_resources, or a function such as store.put().")));
 }
 
 /* ------------------------------------------------------------------------

@@ -657,3 +657,33 @@ admission_judge_part(Command *part, List **made)
 		return;
 	*part = admit(rules, part, base, stored != NULL, &before->after.object);
 }
+
+void
+admission_stage(Command *write, const StoredObject *base, Outcome *outcome)
+{
+	const KindRules *rules = definition_find(&write->key);
+	Jsonb	   *object = write->body;
+	Command		trial;
+
+	/* In contrast to an update, a patch leaves the time to live as it is. */
+	if (write->op == COMMAND_UPDATE)
+	{
+		write->op = COMMAND_PATCH;
+		write->patch_type = PATCH_JSON;
+		write->body = replacement(object);
+	}
+	compute(rules, write, false, base, outcome);
+	if (outcome->op == OUTCOME_REFUSED)
+		raise_refusal(outcome);
+	if (write->op == COMMAND_DELETE)
+		return;
+
+	if (outcome->event != EVENT_DELETED && admission_is_wanted(&write->key))
+		*write = admit(rules, write, base, false, &outcome->after.object);
+	else if (base != NULL)
+		write->body = replacement(stamp_as(object, NULL));
+	trial = *write;
+	dry_run(&trial, base, outcome);
+	if (outcome->op == OUTCOME_REFUSED)
+		raise_refusal(outcome);
+}

@@ -23,6 +23,7 @@
 #include "ipc/request.h"
 #include "nodes/pg_list.h"
 #include "protocol/command.h"
+#include "resource/rules.h"
 
 /* So often a write is computed anew because the object has changed in the meantime. */
 #define ADMISSION_MAX_ATTEMPTS	100
@@ -42,6 +43,13 @@ extern void admission_submit(const Command *command, bool whole, Answer *answer)
  * branch; begin with NIL.
  */
 extern void admission_judge_part(Command *part, List **made);
+
+/*
+ * Validate a create, update or delete of "base" (NULL: nothing), which need not be stored yet, and
+ * compute its outcome, or raise its refusal.  *write becomes the part of a transaction that has
+ * this effect.  It carries no precondition.
+ */
+extern void admission_stage(Command *write, const StoredObject *base, Outcome *outcome);
 
 /*
  * Raise an ERROR if the key is that of a resource that names a function, and the role does not

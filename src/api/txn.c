@@ -362,13 +362,13 @@ take_array(FunctionCallInfo fcinfo, int argno, const char *name, Parts *parts,
 	{
 		n += append(&element, psprintf("%s[%d]", name, i), parts);
 		if (n > TXN_MAX_PARTS || parts->bytes.len > TXN_MAX_BYTES)
-			break;				/* see check_size() */
+			break;				/* see api_check_txn_size() */
 	}
 	return n;
 }
 
-static void
-check_size(const TxnParts *parts)
+void
+api_check_txn_size(const TxnParts *parts)
 {
 	uint32		n = parts->n_compares + parts->n_success + parts->n_failure;
 
@@ -398,7 +398,7 @@ take_parts(FunctionCallInfo fcinfo, Parts *parts, TxnParts *result)
 	result->n_failure = take_array(fcinfo, 2, "failure", parts, append_operation);
 	result->data = parts->bytes.data;
 	result->length = parts->bytes.len;
-	check_size(result);
+	api_check_txn_size(result);
 }
 
 Datum

@@ -50,6 +50,9 @@ extern void api_require_version(uint8 needs, const char *feature);
 /* Raise an ERROR if the command says what its version cannot. */
 extern void api_check_version(const Command *command);
 
+/* Raise 54000 if a transaction has too many parts or bytes. */
+extern void api_check_txn_size(const TxnParts *parts);
+
 /*
  * Raise 53100 if the command makes the store grow and the raft worker has found that it
  * must not (disk_health.h).  While there is room it costs a look at an atomic.

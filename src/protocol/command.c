@@ -167,6 +167,9 @@ check_shape(const CommandHeader *header)
 	if (!has_key(op) && flags != 0 &&
 		!(op == COMMAND_KEYS && header->version >= 3 && flags == COMMAND_HAS_EXPECTED))
 		return "unexpected flags in command";
+	if ((op == COMMAND_PATCH || op == COMMAND_DELETE) && header->version >= 3 &&
+		(flags & COMMAND_HAS_EXPECTED) != 0)
+		flags &= ~COMMAND_MUST_EXIST;
 	if (op == COMMAND_COMPARE ?
 		(flags & wants) == 0 || (flags & wants & ((flags & wants) - 1)) != 0 :
 		(flags & (COMMAND_MUST_EXIST | COMMAND_MUST_NOT_EXIST)) != 0)
@@ -286,6 +289,8 @@ command_needs(const Command *command)
 {
 	if ((command->op == COMMAND_KEYS && command->has_expected) ||
 		(command->op == COMMAND_COMPARE && command->manager != NULL))
+		return 3;
+	if (command->op != COMMAND_COMPARE && command->existence != EXISTENCE_ANY)
 		return 3;
 	return op_versions[command->op];
 }

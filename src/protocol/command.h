@@ -175,7 +175,8 @@ typedef struct Command
 	Admitted	admitted;		/* not encoded in version 1 */
 	uint16		max_size_kb;	/* the object may not grow beyond it; 0: no limit;
 								 * not encoded in version 1 */
-	Existence	existence;		/* COMPARE */
+	Existence	existence;		/* COMPARE; since version 3 also PATCH and
+								 * DELETE: a missing object fails "expected" */
 	const char *manager;		/* who owns the fields that are written; NULL
 								 * if none is given.  COMPARE, since version 3:
 								 * the etcd key of an API server's object */

@@ -621,6 +621,9 @@ check_existence(const Command *command, const StoredObject *current, Outcome *ou
 		return false;
 	}
 
+	if (current == NULL && command->existence == EXISTENCE_REQUIRED)
+		return expect_version(command, command->expected, NULL, outcome);
+
 	/*
 	 * Nothing to patch, nothing to delete.  No precondition is judged:
 	 * whatever it was to protect is gone.

@@ -75,6 +75,12 @@ my $etcd = IPC::Run::start(
 	'<', \(my $held_open = ''), '>', $etcd_log, '2>&1');
 StoreCluster::poll('the etcd clients', sub { slurp_file($etcd_log) =~ /^started/m });
 
+my $bank_log = "$PostgreSQL::Test::Utils::log_path/torture_bank.log";
+my $bank = IPC::Run::start(
+	[ qw(/usr/bin/python3 -B test/torture/bank.py), $seed, map { s/^[^=]*=//r } @nodes ],
+	'<', \(my $bank_input = ''), '>', $bank_log, '2>&1');
+StoreCluster::poll('the bank', sub { slurp_file($bank_log) =~ /^started/m });
+
 my $run = IPC::Run::start(
 	[
 		'build/torture', 'run', '-s', $seed, '-t', $seconds, '-r', $rate,
@@ -95,6 +101,12 @@ note($etcd_report);
 like($etcd_report, qr/^etcd violations: 0$/m, 'nor for etcd clients');
 like($etcd_report, qr/^etcd $_: [1-9]/m, "there were etcd $_")
   for 'transactions', 'events', 'lease checks', 'locks', 'logins';
+$bank->finish;
+my $bank_report = slurp_file($bank_log);
+note($bank_report);
+like($bank_report, qr/^bank violations: 0$/m, 'the bank keeps its total');
+like($bank_report, qr/^bank client $_: .*'committed': [1-9]/m, "member $_ committed transfers")
+  for 0 .. $#nodes;
 for my $words ('does not fit into shared memory', 'is out of service')
 {
 	note("$words: " . map { slurp_file($_) =~ /$words/g }
