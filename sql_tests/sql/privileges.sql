@@ -110,7 +110,7 @@ SELECT DISTINCT answers FROM pg_temp.attempts('{nobody, reader, writer}', (
 		|| '{SELECT store.health()}'::text[]
 	FROM pg_class c
 	WHERE relnamespace = 'store'::regnamespace AND relkind = 'v'
-		AND relname !~ '^raft_|^object|_history$|^mirror_gaps$|^retention$'));
+		AND relname !~ '^raft_|^object|_history$|^mirror_gaps$|^retention$|^writable'));
 
 -- making and mending nodes, and granting, without being a superuser
 SELECT * FROM pg_temp.attempts('{nobody, reader, writer, admin}', ARRAY[
@@ -275,7 +275,7 @@ WHERE pronamespace::regnamespace::text ~ '^store'
 		'raft_evict', 'export_access', 'snapshot', 'history_start', 'revision_at', 'objects_at',
 		'changes', 'quantity', 'revision_since', 'check_revision', 'transitions',
 		'changed_fields', 'history_floor', 'retention', 'retain', 'read_access', 'channel',
-		'watch_events')
+		'watch_events', 'pending_resources')
 ORDER BY 1;
 
 -- DROP OWNED takes all of it away

@@ -96,6 +96,15 @@ INSERT INTO notes VALUES ('lost');
 DELETE FROM store.writable_resources WHERE kind = 'Jar';
 SELECT op FROM store.patch('Jar', 'b', '{"n": 0}', 'cellar');
 COMMIT;
+SELECT op FROM store.put(jar('gone'));
+BEGIN;
+DELETE FROM store.writable_resources WHERE kind = 'Jar';
+SELECT op FROM store.delete('Jar', 'gone', 'cellar');
+COMMIT;
+BEGIN;
+UPDATE store.writable_resources SET object = object WHERE kind = 'Jar';
+SELECT op FROM store.patch('Jar', 'a', '{"n": 1}', 'cellar');
+COMMIT;
 \set VERBOSITY default
 SELECT *, (SELECT count(*) FROM notes) AS notes FROM jars;
 

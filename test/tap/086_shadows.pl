@@ -230,6 +230,8 @@ my @calls = (
 	q{SELECT store_internal.raft_meet('00000000-0000-0000-0000-000000000001', 'other', '', '', 0)},
 	"SELECT store_internal.raft_meet('$id', 'other', '', '', 2)",
 	q{SELECT store.field('{}', '{a}'), store.field_index_ddl('Pod', '{a}')},
+	q{INSERT INTO store.writable_resources (object) VALUES ('{"apiVersion": "v1", "kind": "Item",
+		"metadata": {"name": "a"}}'); TABLE store.writable_resources},
 	'TABLE store.certificates; TABLE store.member_config',
 	q{TABLE store.mirrors; SELECT store_internal.sees_prefix('/')},
 	q{SELECT store_internal.find_garbage('{00000000-0000-0000-0000-000000000000}', 1, 0)},

@@ -77,7 +77,7 @@ StoreCluster::poll('the etcd clients', sub { slurp_file($etcd_log) =~ /^started/
 
 my $bank_log = "$PostgreSQL::Test::Utils::log_path/torture_bank.log";
 my $bank = IPC::Run::start(
-	[ qw(/usr/bin/python3 -B test/torture/bank.py), $seed, map { s/^[^=]*=//r } @nodes ],
+	[ qw(/usr/bin/python3 -B test/torture/bank.py), $seed, $seconds, map { s/^[^=]*=//r } @nodes ],
 	'<', \(my $bank_input = ''), '>', $bank_log, '2>&1');
 StoreCluster::poll('the bank', sub { slurp_file($bank_log) =~ /^started/m });
 

@@ -1,9 +1,9 @@
 """Bank transfers through store.writable_resources, on every member.  Run by 093_torture.pl.
 
-    bank.py SEED CONNINFO...
+    bank.py SEED SECONDS CONNINFO...
 
-Runs until its standard input ends.  Every snapshot must show the same total.  Each transfer also
-counts itself in its client's ledger, which must agree with what the client was told.
+Every snapshot must show the same total.  Each transfer also counts itself in its client's ledger.
+When the standard input ends, the ledgers must agree with what the clients were told.
 """
 
 import random
@@ -96,7 +96,7 @@ def audit(conninfo, clients):
                 violations.append(f"client {client.number} has {count} transfers in its ledger")
 
 
-def main(seed, *conninfos):
+def main(seed, seconds, *conninfos):
     stopping = threading.Event()
     clients = [Client(i, conninfo, seed, stopping) for i, conninfo in enumerate(conninfos)]
     with closing(psycopg2.connect(conninfos[0])) as connection, connection:
@@ -104,8 +104,9 @@ def main(seed, *conninfos):
     for client in clients:
         client.start()
     print("started", flush=True)
-    sys.stdin.read()
+    stopping.wait(float(seconds))
     stopping.set()
+    sys.stdin.read()
     for client in clients:
         client.join()
         print(f"bank client {client.number}: {dict(sorted(client.outcomes.items()))}")

@@ -73,7 +73,8 @@ my %FUNCTIONS = (
 	quantity => [ 'read', q{'1'} ],
 	read_access => [ 'read', '' ], channel => [ 'read', '' ],
 	watch_events => [ 'read', '0', 'partly' ],
-	restore_index => [ 'trigger', '' ],
+	pending_resources => [ 'write', '' ],
+	restore_index => [ 'trigger', '' ], write_row => [ 'trigger', '' ],
 	guard => [ 'trigger', '' ], restore_policy => [ 'trigger', '' ]);
 
 sub all
