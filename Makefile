@@ -45,10 +45,8 @@ RAFT_CFLAGS = -std=c11 $(RAFT_WARNINGS) -O2 -g -fPIC -fvisibility=hidden \
 # the database "postgres" of a private server that preloads store.
 REGRESS = setup $(filter-out setup,$(sort $(notdir $(basename $(wildcard sql_tests/sql/*.sql)))))
 REGRESS_OPTS = --inputdir=sql_tests --use-existing
-ifneq (,$(wildcard sql_tests/specs/*.spec))
 ISOLATION = $(sort $(notdir $(basename $(wildcard sql_tests/specs/*.spec))))
-ISOLATION_OPTS = --inputdir=sql_tests --use-existing
-endif
+ISOLATION_OPTS = --inputdir=sql_tests --outputdir=. --use-existing
 
 # The program that serves clients of etcd: no part of the library, and without any
 # of the server's headers.

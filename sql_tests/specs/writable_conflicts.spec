@@ -7,7 +7,7 @@ setup
 		'apiVersion', 'v1', 'kind', 'Account', 'metadata', jsonb_build_object('name', name), 'n', 10);
 	CREATE FUNCTION add(account text, amount integer) RETURNS void LANGUAGE sql AS $$
 		UPDATE store.writable_resources
-		SET object = jsonb_set(object, '{n}', to_jsonb((object -> 'n')::integer + amount))
+		SET object = jsonb_set(object, ARRAY['n'], to_jsonb((object -> 'n')::integer + amount))
 		WHERE kind = 'Account' AND name = account $$;
 	CREATE VIEW accounts AS SELECT string_agg(name || '=' || (object ->> 'n'), ' ' ORDER BY name)
 		AS accounts FROM store.writable_resources WHERE kind = 'Account';
