@@ -1,5 +1,5 @@
--- INSERT, UPDATE and DELETE of resources.  The trigger collects the writes, and COMMIT proposes them
--- as one entry of the Raft log.
+-- INSERT, UPDATE and DELETE of resources.  The trigger collects the writes, and COMMIT proposes
+-- them as one entry of the Raft log.
 
 CREATE OR REPLACE FUNCTION store_internal.pending_resources()
 RETURNS TABLE (api_group text, version text, kind text, namespace text, name text, object jsonb,
@@ -22,7 +22,7 @@ CREATE OR REPLACE VIEW store.writable_resources WITH (security_invoker) AS
 			SELECT api_group, version, kind, coalesce(namespace, ''), name
 			FROM store_internal.pending_resources()) END;
 COMMENT ON VIEW store.writable_resources IS
-	'store.resources with this transaction''s writes; INSERT, UPDATE and DELETE take effect at COMMIT';
+	'store.resources with this transaction''s writes, which take effect at COMMIT';
 
 CREATE OR REPLACE FUNCTION store_internal.write_row()
 RETURNS trigger

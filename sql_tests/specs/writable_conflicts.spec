@@ -4,7 +4,8 @@
 setup
 {
 	CREATE FUNCTION account(name text) RETURNS jsonb RETURN jsonb_build_object(
-		'apiVersion', 'v1', 'kind', 'Account', 'metadata', jsonb_build_object('name', name), 'n', 10);
+		'apiVersion', 'v1', 'kind', 'Account', 'n', 10,
+		'metadata', jsonb_build_object('name', name));
 	CREATE FUNCTION add(account text, amount integer) RETURNS void LANGUAGE sql AS $$
 		UPDATE store.writable_resources
 		SET object = jsonb_set(object, ARRAY['n'], to_jsonb((object -> 'n')::integer + amount))

@@ -41,7 +41,7 @@ SELECT statement, outcome(statement) FROM unnest(ARRAY[
 	'SELECT d.op FROM counted r, W(r.name) d WHERE r.name IN (SELECT name FROM chosen)',
 	'SELECT d.op FROM counted r JOIN chosen USING (name), W(r.name) d',
 	'SELECT d.op FROM counted r, W(r.name) d, chosen c WHERE c.n = r.n + 30',
-	'SELECT d.op FROM counted r, W(r.name) d WHERE NOT EXISTS (SELECT FROM chosen WHERE n = r.n + 6)',
+	'SELECT d.op FROM counted r, W(r.name) d WHERE r.n + 6 NOT IN (SELECT n FROM chosen)',
 	'SELECT d.op FROM counted r LEFT JOIN W(r.name) d ON true JOIN chosen c ON c.n = r.n',
 	'SELECT * FROM counted r, LATERAL (SELECT W(r.name)) d WHERE r.n IN (SELECT n FROM chosen)',
 	'SELECT d.op FROM chosen_counted r, W(r.name) d WHERE r.n < 11',
@@ -92,7 +92,8 @@ SELECT statement, outcome(statement) FROM unnest(ARRAY[
 	'SELECT W(name) FROM chosen FOR UPDATE SKIP LOCKED',
 	$$SELECT * FROM (VALUES (1, W('c1')), (2, W('c2'))) v (n, d) WHERE n = 1$$,
 	$$SELECT FROM counted r, store.txn('[]', r.object) d ORDER BY n LIMIT 1$$,
-	$$SELECT FROM store.members m, store.remove_member(m.name) ORDER BY lag LIMIT 1$$]) AS statement;
+	$$SELECT FROM store.members m, store.remove_member(m.name) ORDER BY lag LIMIT 1$$
+]) AS statement;
 
 -- Random statements under random settings and statistics.  A statement that only reads says which
 -- objects are selected.  Exactly those must be written, or none after a refusal.
@@ -136,7 +137,8 @@ BEGIN
 	PERFORM set_config(name, pick('on', 'on', 'off'), true) FROM unnest('{enable_nestloop,
 		enable_hashjoin,enable_mergejoin,enable_material,enable_memoize,enable_seqscan,enable_sort,
 		enable_hashagg}'::text[]) AS name;
-	PERFORM set_config('jit', 'off', true), set_config('geqo_threshold', pick('2', '12', '12'), true),
+	PERFORM set_config('jit', 'off', true),
+		set_config('geqo_threshold', pick('2', '12', '12'), true),
 		set_config('join_collapse_limit', pick('1', '2', '8', '8', '8'), true),
 		set_config('from_collapse_limit', pick('1', '8', '8', '8'), true);
 	UPDATE pg_class SET reltuples = pick('-1', '1', '30', '100000')::real

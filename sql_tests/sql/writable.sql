@@ -160,7 +160,8 @@ SELECT op FROM store.register('{"apiVersion": "apiextensions.k8s.io/v1",
 CREATE FUNCTION remember(object jsonb, stored jsonb) RETURNS jsonb
 	RETURN object || jsonb_strip_nulls(jsonb_build_object('was', stored -> 'n'));
 SELECT op FROM store.admit('Jar', 'writable.remember', 'cellar.example.com/v1');
-UPDATE store.writable_resources SET object = object || '{"n": "x"}' WHERE kind = 'Jar' AND name = 'a';
+UPDATE store.writable_resources SET object = object || '{"n": "x"}'
+WHERE kind = 'Jar' AND name = 'a';
 BEGIN;
 INSERT INTO store.writable_resources (object) VALUES (jar('new')) RETURNING object -> 'n';
 UPDATE store.writable_resources SET object = object || '{"n": 8}'
@@ -177,6 +178,12 @@ SELECT op FROM store.patch('Jar', 'b', '{"n": 2}', 'cellar');
 COMMIT;
 \set VERBOSITY default
 SELECT op FROM store.admit('Jar', NULL, 'cellar.example.com/v1');
+
+-- Built-in kinds are validated too.
+SET store.validation = strict;
+INSERT INTO store.writable_resources (object)
+VALUES ('{"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "x"}, "data": {"a": 1}}');
+RESET store.validation;
 
 -- Grants
 CREATE ROLE regress_cellar;

@@ -489,7 +489,8 @@ plan_and_check(Query *parse, const char *text, int options, ParamListInfo params
 	int			plan_id = 0;
 
 	(void) inspect_query((Node *) parse, &statement);
-	plan = (prev_planner_hook ? prev_planner_hook : standard_planner) (parse, text, options, params);
+	plan = (prev_planner_hook ? prev_planner_hook : standard_planner)
+		(parse, text, options, params);
 
 	/* Each function that is not built in has an entry there. */
 	if (plan->invalItems == NIL)

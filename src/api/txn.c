@@ -273,6 +273,17 @@ take_ttl(const JsonbValue *value, const char *place, Command *part)
 												  Int32GetDatum(-1))), part);
 }
 
+/* The answer has the objects, so the role must also be able to read them. */
+void
+api_check_txn_operation(const Command *part)
+{
+	policy_check_write(part);
+	objects_check_write(&part->key);
+	admission_check_role(&part->key);
+	policy_check_read(&part->key);
+	builtin_validate(part);
+}
+
 static int
 append_operation(const JsonbValue *element, const char *place, Parts *parts)
 {
@@ -324,12 +335,7 @@ append_operation(const JsonbValue *element, const char *place, Parts *parts)
 	else if (!key_from_object(object_at(&value, inner), inner, &part.key, &error))
 		refuse_with(NULL, &error);
 
-	/* The answer has the objects. */
-	policy_check_write(&part);
-	objects_check_write(&part.key);
-	admission_check_role(&part.key);
-	policy_check_read(&part.key);
-	builtin_validate(&part);
+	api_check_txn_operation(&part);
 	if (admission_is_wanted(&part.key))
 	{
 		if (!parts->judged)

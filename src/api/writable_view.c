@@ -15,7 +15,6 @@
 #include "api/api.h"
 #include "api/definition.h"
 #include "api/lookup.h"
-#include "api/objects.h"
 #include "api/pending_writes.h"
 #include "api/row_builder.h"
 #include "api/write.h"
@@ -186,7 +185,7 @@ check_transaction(void)
 
 /* Privileges on all tables come easily, as with pg_write_all_data, so require the function's. */
 static void
-check_privileges(const Command *write)
+check_write(const Command *write)
 {
 	const char *name = write->op == COMMAND_CREATE ? "create" :
 		write->op == COMMAND_UPDATE ? "update" : "delete";
@@ -197,10 +196,7 @@ check_privileges(const Command *write)
 	if (function == NULL ||
 		pg_proc_aclcheck(function->oid, GetUserId(), ACL_EXECUTE) != ACLCHECK_OK)
 		aclcheck_error(ACLCHECK_NO_PRIV, OBJECT_FUNCTION, name);
-	policy_check_write(write);
-	policy_check_read(&write->key);
-	objects_check_write(&write->key);
-	admission_check_role(&write->key);
+	api_check_txn_operation(write);
 }
 
 /* The other columns must be as in "kept".  An INSERT may also leave them out. */
@@ -319,7 +315,7 @@ insert_row(FunctionCallInfo fcinfo, const Row *given, TupleDesc desc)
 	derived = make_row(&write.key, &after);
 	derived.isnull[COLUMN_GENERATION] = true;
 	check_derived_columns(given, &derived, desc, true);
-	check_privileges(&write);
+	check_write(&write);
 
 	pending = pending_writes_find(&write.key);
 	if ((pending != NULL ? pending->stored.object : api_stored(&write.key)) != NULL)
@@ -348,7 +344,7 @@ change_row(FunctionCallInfo fcinfo, const Row *old, const Row *given, TupleDesc 
 		check_derived_columns(given, old, desc, false);
 		write.body = object_of(given, &(ResourceKey) {0});
 	}
-	check_privileges(&write);
+	check_write(&write);
 
 	base = pending != NULL ? pending->stored : stored_of(old);
 	base.object = definition_add_defaults(&write.key, base.object);

@@ -50,6 +50,9 @@ extern void api_require_version(uint8 needs, const char *feature);
 /* Raise an ERROR if the command says what its version cannot. */
 extern void api_check_version(const Command *command);
 
+/* Authorize an operation of a transaction, and validate it if its kind is built in. */
+extern void api_check_txn_operation(const Command *part);
+
 /* Raise 54000 if a transaction has too many parts or bytes. */
 extern void api_check_txn_size(const TxnParts *parts);
 
