@@ -6,8 +6,9 @@
 --
 -- Each line begins with its resource version.  If the connection is lost, or the
 -- server says that it may be missing changes, go on with that of the last line you
--- saw, on another member: nothing is missed and nothing comes twice.  If the server
--- answers with RS410, the history does not reach back so far: begin without "since".
+-- saw, on another member: nothing is missed and nothing comes twice.  If that line says
+-- LISTED, or the server answers with RS410 because the history does not reach back so
+-- far, begin without "since".
 
 \set ON_ERROR_STOP on
 \pset format unaligned

@@ -86,6 +86,8 @@ SELECT statement, outcome(statement) FROM unnest(ARRAY[
 	'SELECT * FROM (SELECT n, (SELECT op FROM W(name)) FROM counted LIMIT 5) s WHERE n = 1',
 	'WITH d AS (SELECT n, W(name) FROM counted) SELECT * FROM d WHERE n = 1',
 	'SELECT DISTINCT ON (r.n / 9) r.name FROM counted r, W(r.name) d ORDER BY r.n / 9, r.n',
+	$$SELECT DISTINCT ON (r.kind) r.name FROM store.resources r, W(r.name) d
+		WHERE r.kind = 'Counted' ORDER BY r.kind, r.generation$$,
 	'SELECT r.n / 9 FROM counted r, W(r.name) d GROUP BY 1 HAVING count(*) > 5',
 	'SELECT * FROM (SELECT rank() OVER (ORDER BY n) FROM counted, W(name)) s WHERE rank < 3',
 	'SELECT r.name FROM counted r, W(r.name) d EXCEPT SELECT name FROM chosen',

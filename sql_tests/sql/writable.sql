@@ -124,6 +124,10 @@ BEGIN READ ONLY;
 DELETE FROM store.writable_resources WHERE kind = 'Jar';
 ROLLBACK;
 
+CREATE FUNCTION touch(name text) RETURNS integer LANGUAGE sql AS $$
+	UPDATE store.writable_resources SET object = object || '{"n": -1}'
+	WHERE kind = 'Jar' AND name = touch.name RETURNING 1 $$;
+CREATE VIEW wrapped AS TABLE store.writable_resources;
 \pset format unaligned
 SELECT state, message FROM unnest(ARRAY[
 	$$INSERT INTO @ (object) VALUES (jar('a'))$$,
@@ -135,6 +139,10 @@ SELECT state, message FROM unnest(ARRAY[
 	$$INSERT INTO @ (object) SELECT jar('z' || i) FROM generate_series(1, 1025) AS i$$,
 	$$INSERT INTO @ (object) SELECT jar('z' || i, jsonb_build_object('x', repeat('x', 900000)))
 		FROM generate_series(1, 3) AS i$$,
+	$$SELECT FROM @ WHERE kind = 'Jar' FOR UPDATE$$,
+	$$SELECT FROM wrapped FOR SHARE SKIP LOCKED$$,
+	$$UPDATE @ SET object = object || jsonb_build_object('n', touch(name))
+		WHERE kind = 'Jar' AND name = 'a'$$,
 	$$UPDATE @ SET name = 'z' WHERE kind = 'Jar'$$,
 	$$UPDATE @ SET labels = '{}' WHERE kind = 'Jar'$$,
 	$$UPDATE @ SET object = NULL WHERE kind = 'Jar'$$,

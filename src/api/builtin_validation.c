@@ -327,6 +327,13 @@ check_command(Validation *validation, const Command *command)
 
 		problems_add(&validation->problems, NULL, "has a kind that does not exist in %s%s%s",
 					 api_version, usual ? "; use apiVersion " : "", usual ? usual : "");
+
+		/* One mistake must not hide values that YAML has altered. */
+		if (usual != NULL)
+			message = kubernetes_type(bytes_from_string(usual), bytes_from_string(key->kind));
+		validation->root.message = message;
+		if (message >= 0 && command->patch_type != PATCH_JSON)
+			check_children(validation, validation->root, &command->body->root, NULL);
 	}
 }
 

@@ -82,7 +82,7 @@ refuse(Oid function, const char *cause)
 			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 			 errmsg("%s() would write for rows that the statement then discards", name),
 			 errdetail("The plan calls it before %s. Nothing was written.", cause),
-			 errhint("Select the rows first, as in SELECT %s(...) FROM (SELECT ... OFFSET 0) AS s. To filter only the output, write in a CTE that is declared MATERIALIZED.",
+			 errhint("Select the rows first, as in SELECT %s(...) FROM (SELECT ... OFFSET 0) AS s. To filter only the output, save it first with CREATE TEMP TABLE AS.",
 					 name)));
 }
 
@@ -161,6 +161,7 @@ check_conditions(Step *step, List *conditions, const char *cause)
 	}
 }
 
+/* There are no key columns if the planner has found them to be constant. */
 static bool
 are_results(const Flow *flow, const AttrNumber *columns, int n_columns)
 {
@@ -169,7 +170,7 @@ are_results(const Flow *flow, const AttrNumber *columns, int n_columns)
 		if (!bms_is_member(columns[i], flow->results))
 			return false;
 	}
-	return true;
+	return n_columns > 0;
 }
 
 /* ------------------------------------------------------------------------
@@ -325,7 +326,7 @@ static void
 check_aggregate(Step *step, const Agg *agg)
 {
 	/* Groups of results summarize all the writes, whatever then happens to the groups. */
-	if (agg->numCols > 0 && are_results(&step->outer, agg->grpColIdx, agg->numCols))
+	if (are_results(&step->outer, agg->grpColIdx, agg->numCols))
 		step->out.write = InvalidOid;
 	read_ahead(&step->out, PACE_AHEAD);
 }

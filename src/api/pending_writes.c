@@ -24,9 +24,8 @@
 
 typedef struct PendingWrite
 {
-	PendingState state;			/* first, so that its address is that of the write */
+	PendingState state;
 	bool		is_compare;
-	CommandId	statement;
 	SubTransactionId savepoint;
 	struct PendingWrite *previous;	/* the earlier write of the same key */
 	struct PendingWrite *next;
@@ -169,7 +168,7 @@ pending_writes_add(const Command *part, const StoredObject *after)
 	static bool is_registered = false;
 	PendingWrite added = {
 		.is_compare = after == NULL,
-		.statement = GetCurrentCommandId(true),
+		.state.statement = GetActiveSnapshot()->curcid,
 		.savepoint = GetCurrentSubTransactionId()
 	};
 	const PendingWrite *last = writes != NIL ? llast(writes) : NULL;
@@ -184,6 +183,7 @@ pending_writes_add(const Command *part, const StoredObject *after)
 		RegisterSubXactCallback(end_savepoint, NULL);
 		is_registered = true;
 	}
+	(void) GetCurrentCommandId(true);	/* so that the next statement gets another */
 	initStringInfo(&added.part);
 	txn_append(&added.part, part);
 	added.total_size = (last != NULL ? last->total_size : 0) + added.part.len;
@@ -219,10 +219,10 @@ pending_writes_find(const ResourceKey *key)
 	return write != NULL ? &write->state : NULL;
 }
 
-bool
-pending_writes_is_visible(const PendingState *state)
+static bool
+is_visible(const PendingWrite *write)
 {
-	return ((const PendingWrite *) state)->statement < GetActiveSnapshot()->curcid;
+	return write->state.statement < GetActiveSnapshot()->curcid;
 }
 
 List *
@@ -232,8 +232,8 @@ pending_writes_visible(void)
 
 	foreach_ptr(PendingWrite, write, writes)
 	{
-		if (!write->is_compare && pending_writes_is_visible(&write->state) &&
-			(write->next == NULL || !pending_writes_is_visible(&write->next->state)))
+		if (!write->is_compare && is_visible(write) &&
+			(write->next == NULL || !is_visible(write->next)))
 			states = lappend(states, &write->state);
 	}
 	return states;

@@ -18,6 +18,7 @@
 typedef struct PendingState
 {
 	ResourceKey key;
+	CommandId	statement;		/* that wrote it; only later ones see it */
 
 	/*
 	 * Without an object, it was deleted.  The versions and the uid are those that were read, or 0
@@ -34,9 +35,6 @@ extern void pending_writes_add(const Command *part, const StoredObject *after);
 
 /* Return the newest state of a key, or NULL if it has not been written. */
 extern const PendingState *pending_writes_find(const ResourceKey *key);
-
-/* Tell whether the active snapshot sees a state, which it does not for its own statement's. */
-extern bool pending_writes_is_visible(const PendingState *state);
 
 /* Return, for each key, the newest PendingState that the active snapshot sees. */
 extern List *pending_writes_visible(void);

@@ -36,6 +36,7 @@
 #include "utils/datum.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
+#include "utils/snapmgr.h"
 
 STORE_FUNCTION(store_pending_resources);
 STORE_FUNCTION(store_write_row);
@@ -309,6 +310,7 @@ insert_row(FunctionCallInfo fcinfo, const Row *given, TupleDesc desc)
 	Command		write = {.op = COMMAND_CREATE};
 	const PendingState *pending;
 	StoredObject after = {0};
+	Preconditions carried;
 	Row			derived;
 
 	write.body = object_of(given, &write.key);
@@ -316,6 +318,14 @@ insert_row(FunctionCallInfo fcinfo, const Row *given, TupleDesc desc)
 	derived.isnull[COLUMN_GENERATION] = true;
 	check_derived_columns(given, &derived, desc, true);
 	check_write(&write);
+
+	/* As a conflict, this would be retried forever. */
+	object_preconditions(write.body, &carried);
+	if (carried.resource_version != 0 || carried.uid.type != jbvNull)
+		ereport(ERROR,
+				(errcode(ERRCODE_GENERATED_ALWAYS),
+				 errmsg("cannot insert an object that has a resourceVersion or uid"),
+				 errhint("Remove them with object #- '{metadata,resourceVersion}' #- '{metadata,uid}'.")));
 
 	pending = pending_writes_find(&write.key);
 	if ((pending != NULL ? pending->stored.object : api_stored(&write.key)) != NULL)
@@ -337,8 +347,14 @@ change_row(FunctionCallInfo fcinfo, const Row *old, const Row *given, TupleDesc 
 	StoredObject after;
 
 	/* As in a table, a row that a join yields twice is written once. */
-	if (pending != NULL && !pending_writes_is_visible(pending))
+	if (pending != NULL && pending->statement == GetActiveSnapshot()->curcid)
 		return NULL;
+	if (pending != NULL && pending->statement > GetActiveSnapshot()->curcid)
+		ereport(ERROR,
+				(errcode(ERRCODE_TRIGGERED_DATA_CHANGE_VIOLATION),
+				 errmsg("%s was already written by a function that this statement called",
+						key_display(&write.key)),
+				 errhint("Exclude it from the statement, or call the function separately.")));
 	if (given != NULL)
 	{
 		check_derived_columns(given, old, desc, false);

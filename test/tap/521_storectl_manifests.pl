@@ -214,7 +214,7 @@ sub check_secrets
 	my $secret = manifest('v1/Secret', 'name: key, labels: {a: b}', 'data: {k: canaryAA}');
 	my $manifests = "$FindBin::RealBin/../../contrib/kubernetes/manifests";
 	my @variants = map { $secret =~ s/$_->[0]/$_->[1]/r } [ 'name:', 'generateName:' ],
-	  [ 'canaryAA', 'canary!, n: 1' ], [ 'canaryAA', '"canary\\0"' ];
+	  [ 'canaryAA', 'canary!, m: 1' ], [ 'canaryAA', '"canary\\0"' ];
 
 	fails([ @apply, qw(-l a=b), \join('', $secret, @variants) ], 1, qr/base64.*U\+0000/s, 'apply');
 	is(field('key', 'data,k'), '"canaryAA"', 'the value arrives');
@@ -235,5 +235,15 @@ check_repeated_keys();
 check_nulls();
 check_delete();
 check_secrets();
+
+for my $case (
+	[ "apiVersion: v1\nkind: ConfigMap\ndata: {1.10: x}", qr/1.10 would become "1.1"/, 'a key' ],
+	[ "apiVersion: vl\nkind: ConfigMap\ndata: {a: 1.10}", qr/must be a string/, 'two faults' ])
+{
+	my ($text, $pattern, $name) = @$case;
+
+	refuses(\&resources, [ qw(apply -f -), \"$text\nmetadata: {name: altered}\n" ],
+		1, $pattern, "YAML alters no value unnoticed: $name");
+}
 
 done_testing();

@@ -66,7 +66,7 @@ class Deleter:
         self.catalog = catalog
         self.session = catalog.session
         self.options = options
-        self.loader = Loader(catalog, options, strict=False)
+        self.loader = Loader(catalog, options, level="ignore")
         self.results: list[Row] = []
 
     def delete(self, kind: Kind, version: str, metadata: Object, expected: str | None) -> bool:

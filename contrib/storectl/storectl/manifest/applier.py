@@ -73,8 +73,8 @@ class Applier:
         self.options = options
         self.writes = writes
         self.force = options.force_conflicts or not options.server_side
-        strict = configure_session(session, options) == "strict"
-        self.loader = Loader(Catalog(session), options, strict=strict)
+        level = configure_session(session, options)
+        self.loader = Loader(Catalog(session), options, level=level)
         self.has_unreadable = self.loader.reader.errors > 0
         self.undefined: set[tuple[str, str]] = set()  # the kinds of refused definitions
 

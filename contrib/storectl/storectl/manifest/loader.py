@@ -54,12 +54,16 @@ def check_shape(value: Any) -> None:
 
 
 class Loader:
-    """If strict, duplicate keys and unknown kinds are errors and not warnings."""
+    """At level "strict", duplicate keys and unknown kinds are errors and not warnings."""
 
-    def __init__(self, catalog: Catalog, options: Namespace, *, strict: bool) -> None:
+    def __init__(self, catalog: Catalog, options: Namespace, *, level: str) -> None:
         self.catalog = catalog
         self.options = options
-        self.reader = Reader(strict=strict, recursive=options.recursive)
+        self.reader = Reader(
+            strict=level == "strict",
+            recursive=options.recursive,
+            exact_keys=level in ("strict", "strings"),
+        )
         found = self.reader.read(options.filename or [])
         self.found = sorted(found, key=lambda pair: not is_definition(pair[1]))
 

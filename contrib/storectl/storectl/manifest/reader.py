@@ -85,9 +85,13 @@ def flatten(value: Any) -> Iterator[Any]:
 
 
 class Reader:
-    """Counts and reports errors.  If strict, a duplicate key is an error and not a warning."""
+    """Counts and reports errors.  If strict, a duplicate key is an error and not a warning.
 
-    def __init__(self, *, strict: bool, recursive: bool) -> None:
+    With exact_keys, so is a key that YAML alters, such as 1.10 or NO.
+    """
+
+    def __init__(self, *, strict: bool, recursive: bool, exact_keys: bool = False) -> None:
+        self.exact_keys = exact_keys
         self.strict = strict
         self.recursive = recursive
         self.errors = 0
@@ -135,7 +139,7 @@ class Reader:
                 self.error(path, "out of memory")
 
     def parse(self, data: bytes) -> Iterator[Any]:
-        yaml_parser = YamlParser(self.duplicate)
+        yaml_parser = YamlParser(self.duplicate, exact_keys=self.exact_keys)
         self.line, start = 1, 0
         while start < len(data):
             if before_json := JSON_START.match(data, start):

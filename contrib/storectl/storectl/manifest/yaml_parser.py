@@ -37,7 +37,8 @@ class Anchor:
 class YamlParser:
     """Parses the documents of one file, which share the limit on aliases."""
 
-    def __init__(self, on_duplicate: OnDuplicate) -> None:
+    def __init__(self, on_duplicate: OnDuplicate, *, exact_keys: bool) -> None:
+        self.exact_keys = exact_keys
         self.on_duplicate = on_duplicate
         self.next_event: Callable[[], Any]
         self.anchors: dict[str, Anchor] = {}
@@ -139,6 +140,10 @@ class YamlParser:
                 key = scalars.key_text(self.node(event, depth, "key"))
             except ValueError as error:
                 raise ManifestError(str(error), event.start_mark.line) from None
+            is_plain = isinstance(event, yaml.ScalarEvent) and event.tag is None
+            if self.exact_keys and is_plain and key != event.value:
+                message = f'key {event.value} would become "{key}"; put it in quotes'
+                raise ManifestError(message, event.start_mark.line)
             place = "items" if depth == 1 and key == "items" else "value"
             value = self.node(self.next_event(), depth, place)
             if key == "<<" and is_merge(event):
