@@ -86,8 +86,6 @@ SELECT statement, outcome(statement) FROM unnest(ARRAY[
 	'SELECT * FROM (SELECT n, (SELECT op FROM W(name)) FROM counted LIMIT 5) s WHERE n = 1',
 	'WITH d AS (SELECT n, W(name) FROM counted) SELECT * FROM d WHERE n = 1',
 	'SELECT DISTINCT ON (r.n / 9) r.name FROM counted r, W(r.name) d ORDER BY r.n / 9, r.n',
-	$$SELECT DISTINCT ON (r.kind) r.name FROM store.resources r, W(r.name) d
-		WHERE r.kind = 'Counted' ORDER BY r.kind, r.generation$$,
 	'SELECT r.n / 9 FROM counted r, W(r.name) d GROUP BY 1 HAVING count(*) > 5',
 	'SELECT * FROM (SELECT rank() OVER (ORDER BY n) FROM counted, W(name)) s WHERE rank < 3',
 	'SELECT r.name FROM counted r, W(r.name) d EXCEPT SELECT name FROM chosen',
@@ -96,6 +94,10 @@ SELECT statement, outcome(statement) FROM unnest(ARRAY[
 	$$SELECT FROM counted r, store.txn('[]', r.object) d ORDER BY n LIMIT 1$$,
 	$$SELECT FROM store.members m, store.remove_member(m.name) ORDER BY lag LIMIT 1$$
 ]) AS statement;
+
+-- Since PostgreSQL 16, DISTINCT ON with a constant key is planned as LIMIT.
+SELECT outcome($$SELECT DISTINCT ON (r.kind) r.name FROM store.resources r, W(r.name) d
+	WHERE r.kind = 'Counted' ORDER BY r.kind, r.generation$$) ~ '^before [^:]*$';
 
 -- Random statements under random settings and statistics.  A statement that only reads says which
 -- objects are selected.  Exactly those must be written, or none after a refusal.
