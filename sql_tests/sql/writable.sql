@@ -12,7 +12,7 @@ CREATE VIEW jars AS SELECT string_agg(concat_ws('=', name, object ->> 'n'), ' ' 
 CREATE TABLE notes (note text);
 
 SELECT attname, atttypid, attcollation FROM pg_attribute
-WHERE attrelid = 'store.resources'::regclass AND attnum > 0
+WHERE attrelid = 'store.resources'::regclass AND attnum > 0 AND NOT attisdropped
 EXCEPT SELECT attname, atttypid, attcollation FROM pg_attribute
 WHERE attrelid = 'store.writable_resources'::regclass;
 
