@@ -95,7 +95,7 @@ def partition(runbook: Runbook, choices: Random) -> None:
     name, *others = shuffled(site, choices)
     site.cut_off(site.members[name].number, *choices.choice([(), (WORKSTATION,)]))
     await_warnings(runbook, list(site.members.values()))
-    site.await_writes(site.members[other] for other in others)
+    site.await_writes([site.members[other] for other in others])
     commands = [("switchover", name), ("verify",), ("member", "replace", name)]
     runbook.attempt(*choices.choice(commands))
     site.cut_off()

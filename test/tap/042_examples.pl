@@ -202,6 +202,7 @@ for my $case ([ 'watch_c', 'build/watch_example' ], [ 'watch_py', 'examples/watc
 		  . last_version(@expected) . ' FROM store.status') for @nodes;
 	$example->{run}->signal('CONT');
 	wait_for_line($example, 'RELIST');
+	StoreCluster::poll('the new list', sub { (lines($example))[-1] ne 'RELIST' });
 	change($namespace);
 	@expected = events($namespace, 0);
 	wait_for_line($example, $expected[-1]);

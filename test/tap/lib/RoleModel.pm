@@ -285,6 +285,7 @@ sub allow_grant
 
 	push @tables, qw(resources events states keys key_events objects object_events object_states
 	  mirror_gaps) if $grant =~ /read|write|admin/;
+	push @tables, 'writable_resources' if $grant =~ /^(?:write|admin)$/;
 	push @tables, @{ $self->{views} } if $grant =~ /monitor|admin/;
 	push @tables, qw(retained_events retained_states retained_key_events event_history
 	  state_history key_history retention) if $grant =~ /read|write|admin|keys/;
