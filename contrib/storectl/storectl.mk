@@ -5,9 +5,9 @@
 TOOLS_DIR ?= $(datadir)/store
 TOOLS_BINDIRS ?= $(bindir) $(if $(filter /usr/lib/postgresql/%,$(bindir)),/usr/local/bin)
 TOOLS_PROGRAMS = storectl/bin/storectl kubernetes/manifests kubernetes/etcd-copy
-TOOLS_DATA_DIRS = monitoring systemd \
-	storectl/storectl storectl/storectl/commands storectl/storectl/manifest \
-	storectl/storectl/mirror storectl/storectl/recovery
+TOOLS_PACKAGES = $(wildcard $(srcdir)/contrib/storectl/storectl/__init__.py \
+	$(srcdir)/contrib/storectl/storectl/*/__init__.py)
+TOOLS_DATA_DIRS = monitoring systemd $(TOOLS_PACKAGES:$(srcdir)/contrib/%/__init__.py=%)
 
 # "make install with_tools=no" installs the extension alone.
 ifneq ($(with_tools),no)

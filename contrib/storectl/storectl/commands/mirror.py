@@ -19,6 +19,7 @@ from pathlib import Path
 from storectl import arguments
 from storectl.database import connect
 from storectl.errors import CommandError, Exit
+from storectl.mirror import api
 from storectl.output import Table, confirm, report
 
 STATUS = """
@@ -41,6 +42,7 @@ def configure(parser: ArgumentParser) -> None:
     add("--relist", action="store_true", help="overwrite whatever differs from the source")
     text = "move the store's revisions past the source's now instead of at the cutover"
     add("--advance-revisions", action="store_true", help=text)
+    api.add_arguments(parser)
     one_of = parser.add_mutually_exclusive_group().add_argument
     one_of("--cutover", action="store_true", help="verify, carry leases, and end the mirror")
     one_of("--status", action="store_true", help="list all mirrors with their lag")
@@ -86,14 +88,17 @@ def status(options: Namespace) -> Exit:
 
 
 def run(options: Namespace) -> Exit:
-    if bool(options.source) == (options.status or options.remove):
-        raise CommandError("give one of a source URL, --status and --remove", code=Exit.USAGE)
+    if sum(map(bool, (options.source, options.kubeconfig, options.status, options.remove))) != 1:
+        message = "give one of a source URL, --kubeconfig, --status and --remove"
+        raise CommandError(message, code=Exit.USAGE)
     session = connect(options)
     with closing(session.connection):
         if not session.value("SELECT to_regclass('store.mirrors')"):
             raise CommandError("mirroring requires version 0.2 of the extension store")
     if options.status:
         return status(options)
+    if options.kubeconfig:
+        return api.run(options)
 
     # Other commands import this module too, and should neither need gRPC nor wait for it.
     from storectl.etcd import MIRROR_RECORDS, shown
