@@ -1,0 +1,1 @@
+"""The timeline that "storectl history" shows for many objects."""
