@@ -11,6 +11,7 @@
 #include "etcd_api/auth.h"
 
 #include "common/compat.h"
+#include "etcd_api/mirror.h"
 #include "libpq/crypt.h"
 #include "miscadmin.h"
 #include "storage/row_policy.h"
@@ -65,7 +66,13 @@ static bool
 may_put(const EtcdClient *client, const PutRequest *put)
 {
 	KeyRange	key = {put->key, {"", 0}};
+	KeyRange	reserved;
 
+	/* A mirror's checkpoint stops other clients' writes to its prefix. */
+	if (mirror_reserved_by(put->key, &reserved) &&
+		!(client_may(client, KEY_USE_PUT, &reserved) &&
+		  client_may(client, KEY_USE_DELETE, &reserved)))
+		return false;
 	return client_may(client, KEY_USE_PUT, &key) &&
 		(!put->prev_kv || client_may(client, KEY_USE_READ, &key)) &&
 		may_use_lease(client, KEY_USE_PUT, put->lease);

@@ -130,7 +130,8 @@ make_call(Datum method, Datum request, const char *role)
 	return (EtcdCall) {
 		.method = TextDatumGetCString(method),
 		.request = {VARDATA_ANY(bytes), VARSIZE_ANY_EXHDR(bytes)},
-		.role = role
+		.role = role,
+		.is_external = true
 	};
 }
 

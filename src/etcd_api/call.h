@@ -48,6 +48,7 @@ typedef struct EtcdView
 	bool		is_linearizable;
 	List	   *clients;		/* identified so far */
 	bool		has_no_alarms;	/* an earlier call found none */
+	bool		has_no_mirrors; /* likewise */
 } EtcdView;
 
 /* A decoded request.  The method determines which member is valid. */
@@ -71,6 +72,7 @@ typedef struct EtcdCall
 	EtcdRequest decoded;
 	AuthOp		auth_op;		/* of the method, if it has one */
 	const char *role;			/* its name, or a token; "": a client without credentials */
+	bool		is_external;	/* sent by a client, and not made by store.import() */
 	const EtcdClient *client;	/* who this is; set by etcd_perform() */
 	int64		generation;		/* that its command must find when applied; 0: any */
 	bool		is_stale;		/* it found another, and changed nothing */

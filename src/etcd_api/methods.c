@@ -19,6 +19,7 @@
 #include "etcd_api/methods.h"
 
 #include "etcd_api/auth.h"
+#include "etcd_api/mirror.h"
 #include "etcd_api/token.h"
 #include "ipc/node_status.h"
 
@@ -337,6 +338,8 @@ execute(const EtcdMethod *method, EtcdCall *call)
 	error = method->execute ? method->execute(call, &buf) : NULL;
 	if (error == NULL && call->command.len > 0)
 		error = etcd_check_alarms(call, method->needs_space && method->needs_space(&call->decoded));
+	if (error == NULL && call->command.len > 0)
+		error = etcd_check_mirrors(call);
 	if (error == NULL && call->answer == (Datum) 0 && call->command.len == 0 && !call->lease)
 		call->answer = etcd_make_answer(NULL, etcd_revision(), (Bytes) {buf.data, buf.len});
 	owner_leave(&scope);

@@ -7,7 +7,7 @@ use EtcdCluster;
 use IPC::Run;
 use KeyObjects;
 use Storectl qw(succeeds);
-use StorectlGuards qw(refuses answer keys_of tls_options);
+use StorectlGuards qw(refuses answer keys_of set_checkpoint tls_options);
 use Test::More;
 
 my $old = EtcdCluster->new(nodes => 1, conf => 'fsync = off');
@@ -48,9 +48,11 @@ sql(q{SELECT put('/registry/sealed', 'k8s:enc:aesgcm:v1:k:x')}, $source);
 refuses(\&history, [ @cutover, '-y' ], 1, qr/could not be decrypted/, 'a value bound to its key');
 sql(q{SELECT del('/registry/sealed')}, $source);
 
+set_checkpoint($node, '/blue/', phase => 'finished');    # admits the writes, as release 0.2 did
 sql(q{SELECT put('/blue/0', 'y'), del('/blue/1'), put('/blue/stray', 'x'),
 	etcd('Lease/LeaseGrant', ARRAY[pb(1, 9999) || pb(2, 7)]),
 	etcd('KV/Put', ARRAY[pb(1, '/blue/2') || pb(2, 'x') || pb(3, 7)])});
+set_checkpoint($node, '/blue/', phase => 'following');
 refuses(\&history, [ @cutover, '-y' ],
 	1, qr{including /blue/0, /blue/1, /blue/2, /blue/stray$}m, 'a modified copy');
 
