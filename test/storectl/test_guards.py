@@ -65,7 +65,8 @@ class Guards(unittest.TestCase):
 
     def test_early_progress_notification_skips_no_event(self):
         source = Mock()
-        source.header.return_value = pb.Header(revision=9)
+        source.header.return_value = pb.Header(cluster_id=1, revision=9)
+        source.range_of.return_value = b"/r/", b"/r0"
         source.call.return_value = pb.StatusResponse(version="3.5.12")
         with patch.object(feed, "threading", Mock(Condition=feed.threading.Condition)):
             watch = feed.Feed(source, b"/r/", 5)

@@ -11,6 +11,7 @@ and repeat the command with --cutover.
 """
 
 import codecs
+import math
 import os
 from argparse import ArgumentParser, Namespace
 from contextlib import closing, suppress
@@ -29,6 +30,12 @@ STATUS = """
 """
 
 
+def seconds(text: str) -> float:
+    if not 0 < float(text) < math.inf:
+        raise ValueError(text)
+    return float(text)
+
+
 def configure(parser: ArgumentParser) -> None:
     add = parser.add_argument
     add("source", nargs="?", metavar="URL[,URL...]", help="endpoints of the source")
@@ -42,11 +49,14 @@ def configure(parser: ArgumentParser) -> None:
     add("--relist", action="store_true", help="overwrite whatever differs from the source")
     text = "move the store's revisions past the source's now instead of at the cutover"
     add("--advance-revisions", action="store_true", help=text)
+    text = "pause between comparisons with etcd or kine (default: %(default)s)"
+    add("--compare-interval", type=seconds, default=60, metavar="SECONDS", help=text)
     api.add_arguments(parser)
     one_of = parser.add_mutually_exclusive_group().add_argument
     one_of("--cutover", action="store_true", help="verify, carry leases, and end the mirror")
     one_of("--status", action="store_true", help="list all mirrors with their lag")
     one_of("--remove", action="store_true", help="delete a mirror and, unless cut over, its keys")
+    one_of("--reopen", action="store_true", help="undo a cutover, and discard the writes since")
     arguments.define(parser, run, confirms=True)
 
 
@@ -88,9 +98,13 @@ def status(options: Namespace) -> Exit:
 
 
 def run(options: Namespace) -> Exit:
-    if sum(map(bool, (options.source, options.kubeconfig, options.status, options.remove))) != 1:
-        message = "give one of a source URL, --kubeconfig, --status and --remove"
+    actions = options.source, options.kubeconfig, options.status, options.remove, options.reopen
+    if sum(map(bool, actions)) != 1:
+        message = "give one of a source URL, --kubeconfig, --status, --remove and --reopen"
         raise CommandError(message, code=Exit.USAGE)
+    if options.kubeconfig and options.cutover:
+        message = "a mirror of an API server cannot be cut over"
+        raise CommandError(message, "Mirror the cluster's etcd to migrate it.", Exit.USAGE)
     session = connect(options)
     with closing(session.connection):
         if not session.value("SELECT to_regclass('store.mirrors')"):
@@ -102,26 +116,42 @@ def run(options: Namespace) -> Exit:
 
     # Other commands import this module too, and should neither need gRPC nor wait for it.
     from storectl.etcd import MIRROR_RECORDS, shown
-    from storectl.mirror import revisions
-    from storectl.mirror.cutover import Cutover
-    from storectl.mirror.follower import Finished, Follower
-    from storectl.mirror.target import Conflict, Target
 
     options.destination = destination(options, MIRROR_RECORDS)
-    name = shown(options.destination)
-    if options.remove:
-        target = Target(connect(options), options.destination)
-        if not target.value:
-            raise CommandError(f"there is no mirror of {name}", "See --status.")
-        confirm(options, f"This deletes the mirror of {name} and, unless cut over, its keys.")
-        while target.value:
-            with suppress(Conflict):
-                target.remove()
-            target.load()
-        report(options, {"removed": name}, f"removed the mirror of {name}")
-        return Exit.OK
+    (copy if options.source else change)(options, shown(options.destination))
+    return Exit.OK
+
+
+def change(options: Namespace, name: str) -> None:
+    """Remove or reopen a mirror."""
+    from storectl.mirror import rollback
+    from storectl.mirror.target import Conflict, Target
+
+    target = Target(connect(options), options.destination)
+    if not target.value:
+        raise CommandError(f"there is no mirror of {name}", "See --status.")
+    if options.reopen:
+        rollback.reopen(target, options)
+        report(options, {"reopened": name}, f"{name} is a mirror again; start it or cut it over")
+        return
+    confirm(options, f"This deletes the mirror of {name} and, unless cut over, its keys.")
+    while target.value:
+        with suppress(Conflict):
+            target.remove()
+        target.load()
+    report(options, {"removed": name}, f"removed the mirror of {name}")
+
+
+def copy(options: Namespace, name: str) -> None:
+    """Follow etcd or kine, or cut over from it."""
+    from storectl.etcd import check_transport
+    from storectl.mirror import revisions, rollback
+    from storectl.mirror.cutover import Cutover
+    from storectl.mirror.follower import Finished, Follower
 
     follower = Follower(options, read_login(options))
+    files = options.from_ca, options.from_cert, options.from_key
+    check_transport(follower.urls, *files, has_password=bool(follower.login))
     session = connect(options)
     with closing(session.connection):
         revisions.resume(session, options)
@@ -135,5 +165,7 @@ def run(options: Namespace) -> Exit:
         else:
             follower.run()
     except Finished:
+        if options.cutover:
+            with follower.connected(may_be_finished=True):
+                rollback.require_unchanged_source(follower)
         report(options, {"finished": name}, f"{name} has been cut over; nothing more is copied")
-    return Exit.OK

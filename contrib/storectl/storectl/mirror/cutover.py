@@ -14,9 +14,10 @@ import psycopg2
 from storectl.errors import CommandError
 from storectl.etcd import Compacted, shown
 from storectl.etcd_messages import delete, pb, put
-from storectl.mirror import revisions
+from storectl.mirror import revisions, rollback
 from storectl.mirror.feed import Feed
 from storectl.mirror.follower import Follower
+from storectl.mirror.locks import LockOrder
 from storectl.mirror.target import FLUSH_REQUESTS, Stored, decode
 
 # Longer than the 2 s between the leader election writes of Kubernetes' controllers.
@@ -34,6 +35,7 @@ class Cutover:
         self.leased: dict[bytes, int] = {}
         self.listed: dict[bytes, Stored] = {}  # the source's keys, under the store's names
         self.outdated: set[bytes] = set()  # keys with a lower mod_revision than in the source
+        self.locks = LockOrder(self.target)
 
     def catch_up(self, feed: Feed, *, must_be_quiet: bool) -> int:
         """Apply the changes up to the source's current revision, and return that."""
@@ -54,7 +56,7 @@ class Cutover:
 
     def verify(self, revision: int) -> None:
         """Compare every key and value of both sides."""
-        listed = []
+        listed, self.locks = [], LockOrder(self.target)
         with ThreadPoolExecutor(1) as pool:
             contents = pool.submit(self.target.contents)
             for kv in self.source.scan(self.follower.prefix, revision):
@@ -63,6 +65,7 @@ class Cutover:
                     message = f"{shown(kv.key)} could not be decrypted under another prefix"
                     raise CommandError(message, "Migrate this cluster without --origin.")
                 listed.append((key, hashlib.sha256(value).digest(), kv.mod_revision, kv.lease))
+                self.locks.note(key, kv)
         stored, different = contents.result(), []
         self.count, self.leased, self.outdated = len(listed), {}, set()
         self.listed = {entry[0]: Stored(*entry[1:]) for entry in listed}
@@ -78,6 +81,7 @@ class Cutover:
             names = ", ".join(map(shown, different[:5]))
             message = f"keys that differ from the source: {len(different)}, including {names}"
             raise CommandError(message, "Add --relist to overwrite the store's copy.")
+        self.follower.is_verified = True
 
     def check_result(self) -> None:
         """Read back what clients will find.  Only keys with a lease can have gone meanwhile."""
@@ -91,7 +95,7 @@ class Cutover:
                 is_right = is_same and ours.mod_revision >= theirs.mod_revision
             if not is_right:
                 wrong.append(key)
-        if wrong := sorted([*wrong, *stored]):
+        if wrong := sorted([*wrong, *stored, *self.locks.misplaced()]):
             message = f"keys that changed during the cutover: {len(wrong)}, such as"
             hint = "Stop the store's clients of this prefix, and repeat the command with --relist."
             raise CommandError(f"{message} {shown(wrong[0])}", hint)
@@ -132,6 +136,7 @@ class Cutover:
             if ttls[lease] <= 0:
                 self.target.add([delete(key)])
                 self.count -= 1
+        self.locks.restore({key for key, lease in self.leased.items() if ttls[lease] > 0})
         # Short leases are granted last and attached first, so that they do not expire meanwhile.
         live = sorted((item for item in ttls.items() if item[1] > 0), key=lambda item: -item[1])
         for start in range(0, len(live), FLUSH_REQUESTS):
@@ -144,6 +149,7 @@ class Cutover:
         self.check_result()
         if self.target.state.gap:
             self.target.close_gap()
+        rollback.note_source(self.target, self.listed)
         self.target.state.revision, self.target.state.phase = revision, "finished"
         self.target.commit()
         return len(live)
@@ -183,7 +189,7 @@ class Cutover:
             try:
                 revision = self.settle()
             except Compacted as error:
-                self.follower.note_compaction(error)
+                self.follower.require_relist(error)
                 revision = self.settle()
             leases = self.finish()
         finally:

@@ -9,14 +9,20 @@ from queue import SimpleQueue
 
 from storectl.errors import CommandError, Exit
 from storectl.etcd import Compacted, Etcd, status_error
-from storectl.etcd_messages import Message, pb, prefix_end
+from storectl.etcd_messages import Message, pb
 
 BUFFER_BYTES = 8_000_000
 PROBE_SECONDS = 0.25
+OVERTAKING_SECONDS = 2  # by which an unordered progress notification is taken to precede events
 
 
-def has_ordered_progress(source: Etcd) -> bool:
-    """Before etcd 3.4.31 and 3.5.13, a progress notification could overtake events."""
+def has_ordered_progress(source: Etcd, prefix: bytes) -> bool:
+    """Before etcd 3.4.31 and 3.5.13, a progress notification could overtake events.
+
+    So can kine's, whichever version of etcd it claims to be.
+    """
+    if source.header(prefix).cluster_id == 0:
+        return False
     try:
         text = source.call("Maintenance/Status").version
     except CommandError:
@@ -37,10 +43,12 @@ class Feed:
         self.prefix = prefix
         self.revision = revision  # take() has returned all events up to here
         self.announced = revision  # the same, but trusting every progress notification
+        self.settled = revision  # the same, but trusting only the older notifications
+        self.settling = (time.monotonic(), revision)
         self.synced_at = 0.0  # time of the last probe that the watch has passed
         self.probed_at = 0.0
         self.probes: deque[tuple[float, int]] = deque()
-        self.trusts_progress = has_ordered_progress(source)
+        self.trusts_progress = has_ordered_progress(source, prefix)
 
         self.changed = threading.Condition()  # protects the next three
         self.responses: list[Message] = []
@@ -48,8 +56,9 @@ class Feed:
         self.failure: Exception | None = None
 
         # Start one revision early: a watch from the compaction revision can miss its deletions.
+        key, end = source.range_of(prefix)
         create = pb.WatchCreate(
-            key=prefix, range_end=prefix_end(prefix), start_revision=revision, progress_notify=True
+            key=key, range_end=end, start_revision=revision, progress_notify=True
         )
         self.requests: SimpleQueue[Message] = SimpleQueue()
         self.requests.put(pb.WatchRequest(create=create))
@@ -84,6 +93,9 @@ class Feed:
     def probe(self) -> None:
         self.probed_at = time.time()
         revision = self.source.header(self.prefix).revision
+        if revision < self.revision:
+            message = f"{self.source.url} is at revision {revision}, behind its own watch"
+            raise CommandError(message, code=Exit.UNAVAILABLE)
         self.probes.append((self.probed_at, revision))
         if revision > self.announced:
             self.requests.put(pb.WatchRequest(progress=b""))
@@ -112,4 +124,11 @@ class Feed:
                     self.revision = self.announced
         while self.probes and self.probes[0][1] <= self.announced:
             self.synced_at = self.probes.popleft()[0]
+        self.settle()
         return transactions
+
+    def settle(self) -> None:
+        since, revision = self.settling
+        if time.monotonic() - since >= OVERTAKING_SECONDS:
+            self.settled, self.settling = revision, (time.monotonic(), self.announced)
+        self.settled = max(self.settled, self.revision)

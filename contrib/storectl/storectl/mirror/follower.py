@@ -15,9 +15,9 @@ from storectl.database import connect, describe, is_unavailable
 from storectl.errors import CommandError, Exit
 from storectl.etcd import MIRROR_RECORDS, Compacted, Etcd, shown
 from storectl.etcd_messages import Message, delete, prefix_end, put
-from storectl.mirror import revisions
+from storectl.mirror import comparison, revisions
 from storectl.mirror.feed import Feed
-from storectl.mirror.target import Conflict, Target, size_of
+from storectl.mirror.target import UNVERIFIED, Conflict, Target, size_of
 from storectl.output import progress, warn
 
 BATCH_SECONDS = 0.05
@@ -26,6 +26,7 @@ REPORT_SECONDS = 60
 # The views store.mirrors and store.mirror_gaps have the same two constants.
 HEARTBEAT_SECONDS = 5
 DELAY_SECONDS = 15
+API_SOURCE = "kubernetes-api"  # the source_prefix of a mirror of an API server
 
 
 class Finished(Exception):
@@ -50,6 +51,7 @@ class Follower:
         self.prefix: bytes = options.prefix
         self.owner = secrets.token_hex(8)
         self.has_started = False
+        self.is_verified = False  # the copy was compared with the source since the watch began
 
     def rename(self, key: bytes) -> bytes:
         return self.target.prefix + key[len(self.prefix) :]
@@ -71,17 +73,21 @@ class Follower:
         raise CommandError("; ".join(failures), code=Exit.UNAVAILABLE)
 
     @contextmanager
-    def connected(self) -> Iterator[None]:
+    def connected(self, *, may_be_finished: bool = False) -> Iterator[None]:
         session = connect(self.options)
         with closing(session.connection):
             self.target = Target(session, self.options.destination)
-            self.load()
+            if not may_be_finished:
+                self.load()
             self.source = self.connect_source()
             with closing(self.source):
                 yield
 
     def load(self) -> None:
         self.target.load()
+        if self.target.state.source_prefix == API_SOURCE:
+            message = f"{shown(self.target.prefix)} is a mirror of an API server, not of etcd"
+            raise CommandError(message, "Choose another --origin.")
         if self.target.state.phase == "finished":
             raise Finished
 
@@ -110,9 +116,10 @@ class Follower:
         ):
             message = f"{shown(self.target.prefix)} was copied from a different cluster or prefix"
             raise CommandError(message, hint)
-        if header.revision < state.revision:
-            message = f"the source's revision went back from {state.revision} to {header.revision}"
-            raise CommandError(message, hint)
+
+    def regression(self) -> str | None:
+        ours, theirs = self.target.state.revision, self.source.header(self.prefix).revision
+        return f"the source's revision went back from {ours} to {theirs}" if theirs < ours else None
 
     def prepare(self) -> None:
         self.source.warn_of_other_prefixes(self.prefix)
@@ -121,6 +128,8 @@ class Follower:
             self.check_destination()
         elif not self.options.relist:
             self.check_source()
+            if self.options.cutover and (message := self.regression()):
+                raise CommandError(message, "Add --relist to overwrite the store's copy.")
         revisions.prepare(self.target, self.source.header(self.prefix).revision, self.options)
 
     def claim(self, phase: str) -> None:
@@ -152,8 +161,8 @@ class Follower:
             raise CommandError("another process has taken over or removed this mirror")
         self.check_source()
 
-    def invalidate(self) -> None:
-        self.target.open_gap("relist" if self.target.value else "initial copy")
+    def invalidate(self, reason: str = "relist") -> None:
+        self.target.open_gap(reason if self.target.value else "initial copy")
         self.target.state.revision = 0
 
     def relist(self) -> None:
@@ -174,11 +183,18 @@ class Follower:
             self.target.add([delete(key)])
         self.target.state.revision = revision
         self.target.commit()
+        comparison.note_equal(self.target, self.target.revision, self.target.now())
         progress(f"wrote {written} keys and deleted {len(stored)}")
 
     def watch(self) -> closing[Feed]:
-        if not self.target.state.revision:
+        """Resume or relist.  A restored source can have reused the revision of the checkpoint."""
+        if message := self.regression():
+            self.require_relist(message, "source restored")
+        self.is_verified = not self.target.state.revision
+        if self.is_verified:
             self.relist()
+        elif not self.target.state.gap:
+            self.target.open_gap(UNVERIFIED)
         return closing(Feed(self.source, self.prefix, self.target.state.revision))
 
     def apply(self, revision: int, events: list[Message]) -> None:
@@ -220,34 +236,42 @@ class Follower:
             target.state.synced_at = feed.synced_at + target.clock_offset
         if time.time() - feed.synced_at >= HEARTBEAT_SECONDS:
             target.fall_behind()
-        elif target.state.gap:
-            target.close_gap()
-        else:
+        elif not target.state.gap:
             target.state.gap_revision = 0
+        elif self.is_verified:
+            target.close_gap()
+            is_due = True
         if target.batch or is_due:
             target.commit()
         return [event for _, events in transactions for event in events]
 
-    def note_compaction(self, error: Compacted) -> None:
-        warn(f"{error}; relisting and recording a gap in the history")
-        self.invalidate()
+    def require_relist(self, cause: object, reason: str = "relist") -> None:
+        warn(f"{cause}; relisting and recording a gap in the history")
+        self.invalidate(reason)
         self.target.commit()
 
     def follow(self) -> None:
-        """Return only after a compaction."""
+        """Return only if a relist is needed."""
         reported_at = 0.0
         try:
             with self.watch() as feed:
+                interval = self.options.compare_interval
+                check = comparison.Comparison(feed, self.target, interval, self.is_verified)
                 while True:
+                    self.is_verified = check.step()
                     self.step(feed)
-                    if feed.synced_at and time.time() - reported_at >= REPORT_SECONDS:
+                    is_current = feed.synced_at and self.is_verified
+                    if is_current and time.time() - reported_at >= REPORT_SECONDS:
                         reported_at = time.time()
                         lag = round(reported_at - feed.synced_at, 2)
                         status = {"source_revision": feed.revision, "lag_seconds": lag}
                         text = f"following at revision {feed.revision}, lag {lag} s"
                         print(json.dumps(status) if self.options.json else text)
         except Compacted as error:
-            self.note_compaction(error)
+            self.require_relist(error)
+        except comparison.Differs as error:
+            comparison.open_gap(self.target)
+            self.require_relist(error, comparison.REASON)
 
     def run(self) -> None:
         """Follow until the cutover.  Failures are retried once the mirror has started."""

@@ -2,7 +2,10 @@
 
 A mirror's checkpoint is a key.  Every transaction compares and replaces it, so data and position
 change together, and nothing is applied twice or out of order, whichever process crashes.
-The views store.mirrors and store.mirror_gaps read these records.
+The views store.mirrors and store.mirror_gaps read these records.  The server refuses writes to
+the prefix that do not compare the checkpoint.
+
+Release 0.2 rejects a checkpoint with unknown fields, so newer state is kept in notes beside it.
 """
 
 import io
@@ -25,6 +28,7 @@ FLUSH_REQUESTS = 100
 OP_FRAMING = 5  # bytes around an operation in a request
 RETRYABLE_CODES = (4, 14)  # DEADLINE_EXCEEDED and UNAVAILABLE
 SQL_ERROR = 255  # in place of a status code; an SQLSTATE and a message follow
+UNVERIFIED = "unverified"  # a gap that leaves no record, unless it gets another reason
 
 # psycopg2 puts parameters into the statement text, where logs and pg_stat_activity would show
 # Secrets.  COPY keeps them out.
@@ -140,18 +144,26 @@ class Target:
             raise CommandError(f"key {shown(self.key)} is not a mirror's checkpoint") from None
         self.fall_behind()
 
-    def contents(self) -> dict[bytes, Stored]:
+    def contents(self, start: bytes = b"", end: bytes = b"") -> dict[bytes, Stored]:
+        """Return the copy, or a range of it."""
         with self.session.connection.cursor() as cursor:
             cursor.execute(
                 "SELECT key, sha256(value), mod_revision, lease FROM store.keys"
                 " WHERE key >= %s AND key < %s",
-                (self.prefix, prefix_end(self.prefix)),
+                (start or self.prefix, end or prefix_end(self.prefix)),
             )
             return {bytes(key): Stored(bytes(digest), *rest) for key, digest, *rest in cursor}
 
     def keys_between(self, start: bytes, end: bytes) -> list[bytes]:
         query = "SELECT key FROM store.keys WHERE key >= %s AND key < %s"
         return [bytes(row["key"]) for row in self.session.rows(query, start, end)]
+
+    def read_note(self, name: bytes) -> bytes:
+        found = self.call("KV/Range", key=self.key + b"\0" + name).kvs
+        return bytes(found[0].value) if found else b""
+
+    def add_note(self, name: bytes, value: bytes) -> None:
+        self.add([put(self.key + b"\0" + name, value=value)])
 
     def fits(self, count: int, size: int) -> bool:
         """Tell whether operations fit into one request, along with both checkpoints."""
@@ -172,11 +184,15 @@ class Target:
         count = len(self.batch) + len(ops)
         has_room = count <= BATCH_OPS and self.fits(count, self.batch_bytes + size)
         if self.batch and not (has_room and self.batch.keys().isdisjoint(by_key)):
-            self.seal()
-            if len(self.queue) >= FLUSH_REQUESTS or sum(map(len, self.queue)) >= FLUSH_BYTES:
-                self.flush()
+            self.end_transaction()
         self.batch |= by_key
         self.batch_bytes += size
+
+    def end_transaction(self) -> None:
+        """Give later operations a higher revision than those queued so far."""
+        self.seal()
+        if len(self.queue) >= FLUSH_REQUESTS or sum(map(len, self.queue)) >= FLUSH_BYTES:
+            self.flush()
 
     def encoded_state(self) -> bytes:
         self.state.updated_at = self.now()
@@ -235,12 +251,13 @@ class Target:
         self.fall_behind()
         if not self.state.gap:
             self.state.gap_since = self.state.synced_at
-        if self.state.gap in ("", "delay"):
+        if self.state.gap in ("", UNVERIFIED, "delay"):
             self.state.gap = reason
 
     def close_gap(self) -> None:
         """Keep a copy of the checkpoint as the record of its gap."""
-        self.add([put(b"%s\0%d" % (self.key, self.state.gap_revision), value=self.encoded_state())])
+        if self.state.gap != UNVERIFIED:
+            self.add_note(b"%d" % self.state.gap_revision, self.encoded_state())
         self.state = replace(self.state, gap="", gap_revision=0, gap_since=0)
 
     def remove(self) -> None:

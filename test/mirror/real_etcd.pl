@@ -1,0 +1,14 @@
+# The faults of test 541 with a real etcd; see mirror.mk.
+
+use strict;
+use warnings;
+
+use MirrorSuite qw(run_suite);
+use PostgreSQL::Test::Cluster;
+use Test::More;
+
+note("SEED=$ENV{SEED} ROUNDS=$ENV{ROUNDS}");
+local $ENV{ETCD_PORTS} = join ' ', map { PostgreSQL::Test::Cluster::get_free_port() } 1 .. 2;
+run_suite('faults.py', 'Faults');
+
+done_testing();

@@ -1,0 +1,11 @@
+# A mirror repairs its copy when its source is restored, compacted or tampered with.
+
+use strict;
+use warnings;
+
+use MirrorSuite qw(run_suite);
+use Test::More;
+
+run_suite('faults.py');
+
+done_testing();
