@@ -2,36 +2,39 @@
 -- SQL-standard bodies are bound at creation, so they depend on neither search_path nor
 -- USAGE on store_internal.
 
-CREATE OR REPLACE FUNCTION store.history_start(kind text DEFAULT NULL)
+CREATE OR REPLACE FUNCTION store.history_start(kind text DEFAULT NULL, origin text DEFAULT NULL)
 RETURNS timestamptz
 LANGUAGE C STABLE PARALLEL RESTRICTED COST 10000
 AS 'MODULE_PATHNAME', 'store_history_start';
 COMMENT ON FUNCTION store.history_start IS
-	'earliest time that history queries accept on this member, optionally for one kind';
+	'earliest time that history queries accept on this member, optionally for a kind and origin';
 
-CREATE OR REPLACE FUNCTION store.revision_at(at timestamptz, kind text DEFAULT NULL)
+CREATE OR REPLACE FUNCTION store.revision_at(at timestamptz, kind text DEFAULT NULL,
+	origin text DEFAULT NULL)
 RETURNS bigint
 LANGUAGE C STABLE PARALLEL RESTRICTED COST 10000
 AS 'MODULE_PATHNAME', 'store_revision_at';
 COMMENT ON FUNCTION store.revision_at IS
-	'revision that was current at a time, optionally for one kind';
+	'revision that was current at a time, optionally for a kind and origin';
 
-CREATE OR REPLACE FUNCTION store_internal.revision_since(since timestamptz, kind text)
+CREATE OR REPLACE FUNCTION store_internal.revision_since(since timestamptz, kind text, origin text)
 RETURNS bigint
 LANGUAGE C STABLE PARALLEL RESTRICTED COST 10000
 AS 'MODULE_PATHNAME', 'store_revision_since';
-COMMENT ON FUNCTION store_internal.revision_since IS
+COMMENT ON FUNCTION store_internal.revision_since(timestamptz, text, text) IS
 	'like store.revision_at, but accepts any time if the history was never compacted';
 
-CREATE OR REPLACE FUNCTION store_internal.check_revision(revision bigint, kind text)
-RETURNS boolean
+CREATE OR REPLACE FUNCTION store_internal.check_revision(revision bigint, kind text, origin text,
+	warn boolean)
+RETURNS text[]
 LANGUAGE C STABLE PARALLEL RESTRICTED
 AS 'MODULE_PATHNAME', 'store_check_revision';
-COMMENT ON FUNCTION store_internal.check_revision IS
-	'return true if the state at a revision is readable, or raise an error';
+COMMENT ON FUNCTION store_internal.check_revision(bigint, text, text, boolean) IS
+	'raise an error unless the state at a revision is readable, and return the kinds that it lacks';
 
 -- The caller's conditions reach the indexes only if this is inlined: no STRICT, no SET.
-CREATE OR REPLACE FUNCTION store.objects_at(revision bigint, kind text DEFAULT NULL)
+CREATE OR REPLACE FUNCTION store.objects_at(revision bigint, kind text DEFAULT NULL,
+	origin text DEFAULT NULL)
 RETURNS SETOF store.objects
 LANGUAGE sql STABLE
 BEGIN ATOMIC
@@ -68,31 +71,38 @@ BEGIN ATOMIC
 			FROM store.key_history WHERE kind IS NOT NULL AND origin <> 'sql') AS e
 	) AS state
 	-- The subqueries evaluate an inlined argument once instead of for each row.
-	WHERE (SELECT store_internal.check_revision(revision, objects_at.kind))
+	-- The first check runs, and warns, even if there is no row to compare with the second.
+	WHERE (SELECT store_internal.check_revision(revision, objects_at.kind, objects_at.origin, true)
+			IS NOT NULL)
 		AND (objects_at.kind IS NULL OR state.kind = objects_at.kind)
-		AND (SELECT store_internal.check_mirror_gaps(revision, revision, NULL))
+		AND (objects_at.kind IS NOT NULL OR state.kind <> ALL ((SELECT
+			store_internal.check_revision(revision, NULL, objects_at.origin, false))::text[]))
+		AND (objects_at.origin IS NULL OR state.origin = objects_at.origin)
+		AND (SELECT store_internal.check_mirror_gaps(revision, revision, objects_at.origin))
 		AND resource_version <= (SELECT revision) AND replaced > (SELECT revision);
 END;
-COMMENT ON FUNCTION store.objects_at(bigint, text) IS
+COMMENT ON FUNCTION store.objects_at(bigint, text, text) IS
 	'store.objects as of a revision';
 
-CREATE OR REPLACE FUNCTION store.objects_at(at timestamptz, kind text DEFAULT NULL)
+CREATE OR REPLACE FUNCTION store.objects_at(at timestamptz, kind text DEFAULT NULL,
+	origin text DEFAULT NULL)
 RETURNS SETOF store.objects
 LANGUAGE sql STABLE
 BEGIN ATOMIC
-	SELECT * FROM store.objects_at(store.revision_at(at, kind), kind);
+	SELECT * FROM store.objects_at(store.revision_at(at, kind, origin), kind, origin);
 END;
-COMMENT ON FUNCTION store.objects_at(timestamptz, text) IS
+COMMENT ON FUNCTION store.objects_at(timestamptz, text, text) IS
 	'store.objects as of a time';
 
 -- Without this overload, an untyped literal would be ambiguous.
-CREATE OR REPLACE FUNCTION store.objects_at(at text, kind text DEFAULT NULL)
+CREATE OR REPLACE FUNCTION store.objects_at(at text, kind text DEFAULT NULL,
+	origin text DEFAULT NULL)
 RETURNS SETOF store.objects
 LANGUAGE sql STABLE
 BEGIN ATOMIC
-	SELECT * FROM store.objects_at(at::timestamptz, kind);
+	SELECT * FROM store.objects_at(at::timestamptz, kind, origin);
 END;
-COMMENT ON FUNCTION store.objects_at(text, text) IS
+COMMENT ON FUNCTION store.objects_at(text, text, text) IS
 	'store.objects as of a time given as a string';
 
 CREATE OR REPLACE FUNCTION store_internal.transitions
@@ -187,12 +197,14 @@ BEGIN ATOMIC
 		CASE WHEN before IS NULL THEN 'ADDED' WHEN after IS NULL THEN 'DELETED' ELSE 'MODIFIED' END,
 		t.origin, t.api_group, t.version, t.kind, t.namespace, t.name, field.*
 	-- OFFSET makes the check run once, even if there are no changes.
-	FROM (SELECT * FROM store_internal.revision_since(since, kind) AS low,
-				store_internal.revision_since(coalesce(until, 'infinity'), kind) AS high
+	FROM (SELECT * FROM store_internal.revision_since(since, kind, origin) AS low,
+				store_internal.revision_since(coalesce(until, 'infinity'), kind, origin) AS high,
+				store_internal.check_revision(low, kind, origin, true) AS omitted
 			WHERE store_internal.check_mirror_gaps(low, high, origin) OFFSET 0) AS period,
 		store_internal.transitions(low, high, kind, namespace, name, origin) AS t,
 		store_internal.changed_fields(before, after,
 			t.origin <> 'sql' AND after ? 'unreadable') AS field
+	WHERE t.kind <> ALL (omitted)
 	ORDER BY t.resource_version, t.ordinal, before IS NULL, field.path COLLATE "C";
 END;
 COMMENT ON FUNCTION store.changes IS

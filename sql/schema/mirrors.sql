@@ -31,11 +31,13 @@ SELECT encode(prefix, 'escape') AS prefix, source,
 	(SELECT count(*) FROM store_internal.mirror_records AS g
 		WHERE g.prefix = m.prefix AND g.gap <> 'initial copy') AS gaps
 FROM store_internal.mirror_records AS m WHERE is_checkpoint;
-COMMENT ON VIEW store.mirrors IS 'key prefixes that storectl mirror copies from etcd or kine';
+COMMENT ON VIEW store.mirrors IS
+	'key prefixes that storectl mirror copies from etcd, kine or a Kubernetes API server';
 COMMENT ON COLUMN store.mirrors.prefix IS 'prefix of the keys in the store';
 COMMENT ON COLUMN store.mirrors.source IS 'endpoint with which the mirror was started';
 COMMENT ON COLUMN store.mirrors.state IS 'copying, following, stalled, cutover or finished';
-COMMENT ON COLUMN store.mirrors.source_revision IS 'last applied revision of the source';
+COMMENT ON COLUMN store.mirrors.source_revision IS
+	'last applied revision or resourceVersion of the source';
 COMMENT ON COLUMN store.mirrors.lag IS 'how far the copy is behind the source';
 COMMENT ON COLUMN store.mirrors.gaps IS 'number of recorded gaps after the initial copy';
 
@@ -73,7 +75,7 @@ WHERE (gap IS NOT NULL OR phase <> 'finished' AND synced_at < now() - interval '
 COMMENT ON VIEW store.mirror_gaps IS 'periods in which the history of a mirror is unreliable';
 COMMENT ON COLUMN store.mirror_gaps.prefix IS 'prefix of the keys in the store';
 COMMENT ON COLUMN store.mirror_gaps.reason IS
-	'initial copy, relist, delay, split transaction or stalled';
+	'cause of the gap, such as initial copy, relist or stalled';
 COMMENT ON COLUMN store.mirror_gaps.since IS 'start of the gap; null for the initial copy';
 COMMENT ON COLUMN store.mirror_gaps.until IS 'end of the gap; null while it lasts';
 COMMENT ON COLUMN store.mirror_gaps.revisions IS 'affected revisions of the store';

@@ -1,4 +1,10 @@
--- Retention by kind, and the history including retained rows; see src/storage/retention.h.
+-- Retention rules, and the history including retained rows; see src/storage/retention.h.
+
+-- The state machine trims each origin's rows through these.
+CREATE INDEX IF NOT EXISTS retained_key_events_origin ON store.retained_key_events
+	(origin, revision, ordinal);
+CREATE INDEX IF NOT EXISTS retained_key_events_kind_origin ON store.retained_key_events
+	(kind, origin, revision, ordinal);
 
 CREATE OR REPLACE FUNCTION store_internal.history_floor()
 RETURNS bigint
@@ -37,7 +43,14 @@ CREATE OR REPLACE VIEW store.key_history WITH (security_invoker) AS
 COMMENT ON VIEW store.key_history IS
 	'store.key_events above the compaction revision, and store.retained_key_events';
 
-CREATE OR REPLACE FUNCTION store.retain(kind text, duration interval, max_size text DEFAULT '1GB')
+CREATE OR REPLACE FUNCTION store.retain
+(
+	kind text,
+	duration interval,
+	max_size text DEFAULT '1GB',
+	origin text DEFAULT NULL,
+	except_kinds text[] DEFAULT NULL
+)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
@@ -45,12 +58,21 @@ AS $$
 DECLARE
 	seconds numeric := ceil(extract(epoch FROM duration));
 	bytes bigint := pg_size_bytes(max_size);
+	kinds text[] := ARRAY(SELECT DISTINCT k COLLATE "C" FROM unnest(except_kinds) AS k ORDER BY 1);
+	is_scoped boolean := kind IS NULL OR origin IS NOT NULL;
+	rule text := CASE WHEN NOT is_scoped THEN kind ELSE 'scope:' || left(encode(
+		sha256(convert_to(jsonb_build_array(kind, origin)::text, 'UTF8')), 'hex'), 32) END;
+	named text;
 BEGIN
-	IF kind IS NULL OR max_size IS NULL THEN
+	IF num_nonnulls(kind, origin, except_kinds) = 0 OR max_size IS NULL THEN
 		RAISE 'arguments "kind" and "max_size" must not be null'
-			USING ERRCODE = 'null_value_not_allowed';
+			USING ERRCODE = 'null_value_not_allowed',
+			HINT = 'For all kinds, also pass "origin", or "except_kinds", which may be empty.';
+	ELSIF kind IS NOT NULL AND except_kinds IS NOT NULL THEN
+		RAISE 'cannot specify both "kind" and "except_kinds"'
+			USING ERRCODE = 'invalid_parameter_value';
 	ELSIF duration IS NULL THEN
-		PERFORM store.delete('HistoryRetention', kind, api_version => 'schema.store/v1');
+		PERFORM store.delete('HistoryRetention', rule, api_version => 'schema.store/v1');
 		RETURN;
 	ELSIF seconds NOT BETWEEN 1 AND 36500 * 86400.0 THEN
 		RAISE 'argument "duration" is out of range' USING ERRCODE = 'invalid_parameter_value',
@@ -58,32 +80,52 @@ BEGIN
 	ELSIF bytes NOT BETWEEN 1024 AND pg_size_bytes('1PB') THEN
 		RAISE 'argument "max_size" is out of range' USING ERRCODE = 'invalid_parameter_value',
 			DETAIL = 'It must be from 1kB to 1PB.';
-	ELSIF kind !~ '^[A-Z][A-Za-z0-9]*$'
-		AND NOT EXISTS (SELECT FROM store.objects AS o WHERE o.kind = retain.kind)
+	ELSIF origin !~ '^(sql|/.*[^/])$'
+		AND NOT EXISTS (SELECT FROM store.objects AS o WHERE o.origin = retain.origin)
 	THEN
-		RAISE 'invalid kind "%"', kind USING ERRCODE = 'invalid_parameter_value',
-			HINT = 'Spell the kind as store.objects does, like ConfigMap.';
+		RAISE 'invalid origin "%"', origin USING ERRCODE = 'invalid_parameter_value',
+			HINT = 'Spell the origin as store.objects does, like /registry or sql.';
 	END IF;
+	FOREACH named IN ARRAY CASE WHEN kind IS NULL THEN kinds ELSE ARRAY[kind] END LOOP
+		IF (named ~ '^[A-Z][A-Za-z0-9]*$') IS NOT TRUE
+			AND NOT EXISTS (SELECT FROM store.objects AS o WHERE o.kind = named)
+		THEN
+			RAISE 'invalid kind "%"', named USING ERRCODE = 'invalid_parameter_value',
+				HINT = 'Spell the kind as store.objects does, like ConfigMap.';
+		END IF;
+	END LOOP;
 	PERFORM store.put(jsonb_build_object('apiVersion', 'schema.store/v1',
-		'kind', 'HistoryRetention', 'metadata', jsonb_build_object('name', kind),
-		'spec', jsonb_build_object('seconds', seconds, 'maxBytes', bytes)));
+		'kind', 'HistoryRetention', 'metadata', jsonb_build_object('name', rule),
+		'spec', jsonb_strip_nulls(jsonb_build_object('seconds', seconds, 'maxBytes', bytes,
+			'scope', CASE WHEN is_scoped THEN jsonb_build_object('kind', kind, 'origin', origin,
+				'exceptKinds', nullif(kinds, '{}')) END))));
 END
 $$;
 COMMENT ON FUNCTION store.retain IS
-	'keep the history of a kind on all members for a duration, up to a size; null removes the rule';
+	'keep the history of one or all kinds for a duration, up to a size for each origin;'
+	' a null duration removes the rule';
 
 CREATE OR REPLACE FUNCTION store_internal.retention()
 RETURNS TABLE (kind text, duration interval, max_bytes bigint, bytes bigint,
-	start_time timestamptz, start_revision bigint)
+	start_time timestamptz, start_revision bigint, origin text, except_kinds text[],
+	is_met boolean, unmet_origins text[])
 LANGUAGE C STABLE PARALLEL RESTRICTED ROWS 10
 AS 'MODULE_PATHNAME', 'store_retention';
 COMMENT ON FUNCTION store_internal.retention IS 'the rows of store.retention';
 
 CREATE OR REPLACE VIEW store.retention AS SELECT * FROM store_internal.retention();
 COMMENT ON VIEW store.retention IS 'the rules of store.retain(), and the history kept under each';
-COMMENT ON COLUMN store.retention.kind IS 'kind, in any API group and origin';
+COMMENT ON COLUMN store.retention.kind IS 'kind, in any API group; null for all kinds';
 COMMENT ON COLUMN store.retention.duration IS 'time limit; null while a removed rule is cleaned up';
-COMMENT ON COLUMN store.retention.max_bytes IS 'size limit';
-COMMENT ON COLUMN store.retention.bytes IS 'uncompressed size below the compaction revision';
-COMMENT ON COLUMN store.retention.start_time IS 'earliest time that can be queried';
-COMMENT ON COLUMN store.retention.start_revision IS 'earliest revision that can be queried';
+COMMENT ON COLUMN store.retention.max_bytes IS 'size limit for each origin';
+COMMENT ON COLUMN store.retention.bytes IS
+	'uncompressed size below the compaction revision, of all its origins';
+COMMENT ON COLUMN store.retention.start_time IS
+	'earliest time that can be queried in all its origins';
+COMMENT ON COLUMN store.retention.start_revision IS
+	'earliest revision that can be queried in all its origins';
+COMMENT ON COLUMN store.retention.origin IS 'origin; null for each origin';
+COMMENT ON COLUMN store.retention.except_kinds IS 'kinds that a rule for all kinds leaves out';
+COMMENT ON COLUMN store.retention.is_met IS
+	'false if the size limit has deleted history that is within the duration';
+COMMENT ON COLUMN store.retention.unmet_origins IS 'readable origins in which that has happened';

@@ -18,6 +18,7 @@
 #include "common/store.h"
 
 #include "access/xlog.h"
+#include "admin/history_health.h"
 #include "admin/hooks.h"
 #include "api/row_builder.h"
 #include "admin/status.h"
@@ -262,6 +263,11 @@ store_health(PG_FUNCTION_ARGS)
 	if (alarm != NULL)
 		health = warning(psprintf("etcd alarm %s refuses writes until it is disarmed", alarm));
 	health = add_warning(health, row_security_gaps_report());
+	if (strcmp(health.status, "CRITICAL") != 0)
+	{
+		health = add_warning(health, history_health_mirrors());
+		health = add_warning(health, history_health_retention());
+	}
 	ask_raft_worker();
 	row_put_text(&row, health.status);
 	row_put_text(&row, health.message);

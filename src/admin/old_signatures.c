@@ -3,7 +3,7 @@
  * old_signatures.c
  *	  GRANT and REVOKE by the function signatures of earlier releases.
  *
- * Release 0.1 appended an optional argument to eight functions.  Their earlier
+ * Releases 0.1 and 0.3 appended arguments to some functions.  Their earlier
  * signatures cannot be kept as overloads, because calls that omit the new argument
  * would be ambiguous.  So the statement is rewritten instead.
  *
@@ -28,17 +28,22 @@
 static const struct
 {
 	const char *function;
-	Oid			type;
+	Oid			types[2];
 }			appended[] = {
-	{"delete", TEXTOID}, {"get", TEXTOID}, {"grant_read", TEXTOID}, {"list", TEXTOID},
-	{"list_page", TEXTOID}, {"revoke_read", TEXTOID}, {"txn", INTERVALOID}, {"watch", TEXTOID}
+	{"delete", {TEXTOID}}, {"get", {TEXTOID}}, {"grant_read", {TEXTOID}}, {"list", {TEXTOID}},
+	{"list_page", {TEXTOID}}, {"revoke_read", {TEXTOID}}, {"txn", {INTERVALOID}},
+	{"watch", {TEXTOID}},
+
+	{"check_revision", {TEXTOID, BOOLOID}}, {"history_start", {TEXTOID}}, {"objects_at", {TEXTOID}},
+	{"retain", {TEXTOID, TEXTARRAYOID}}, {"revision_at", {TEXTOID}}, {"revision_since", {TEXTOID}}
 };
 
 static bool
 is_in_store_schema(Oid function)
 {
 	return OidIsValid(function) &&
-		get_func_namespace(function) == get_namespace_oid(STORE_SCHEMA, true);
+		(get_func_namespace(function) == get_namespace_oid(STORE_SCHEMA, true) ||
+		 get_func_namespace(function) == get_namespace_oid("store_internal", true));
 }
 
 static Oid
@@ -88,8 +93,10 @@ resolve(ObjectWithArgs *given)
 			continue;
 		current = makeNode(ObjectWithArgs);
 		current->objname = given->objname;
-		current->objargs = lappend(list_copy(given->objargs),
-								   makeTypeNameFromOid(appended[i].type, -1));
+		current->objargs = list_copy(given->objargs);
+		for (int j = 0; j < lengthof(appended[i].types) && OidIsValid(appended[i].types[j]); j++)
+			current->objargs = lappend(current->objargs,
+									   makeTypeNameFromOid(appended[i].types[j], -1));
 		if (is_in_store_schema(look_up(current)))
 			return list_make1(current);
 	}

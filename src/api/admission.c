@@ -28,6 +28,7 @@
 #include "resource/server_side_apply.h"
 #include "resource/subresource.h"
 #include "resource/work.h"
+#include "storage/retention_rule.h"
 #include "storage/row_policy.h"
 #include "tcop/tcopprot.h"
 #include "utils/builtins.h"
@@ -70,6 +71,8 @@ admission_check_role(const ResourceKey *key)
 	{
 		policy_check_admin("store.retain()");
 		api_require_version(2, "history retention by kind");
+		if (strncmp(key->name, SCOPED_RULE_PREFIX, strlen(SCOPED_RULE_PREFIX)) == 0)
+			api_require_version(3, "history retention by origin or of all kinds");
 	}
 }
 

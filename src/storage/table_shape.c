@@ -175,7 +175,8 @@ bool
 shape_has_index(const char *table, const char *index)
 {
 	static const char *const suffixes[] = {
-		"_pkey", "_key", "_labels", "_expiry", "_owners", "_lease", "_object", "_role", "_by_time"
+		"_pkey", "_key", "_labels", "_expiry", "_owners", "_lease", "_object", "_role", "_by_time",
+		"_origin", "_kind_origin"
 	};
 	size_t		length = strlen(table);
 

@@ -289,17 +289,19 @@ look_at_history(uint64 floor)
 	bool		leads = status_is_leader() && status_version() != 0;
 	uint64		step;
 	uint64		wanted = floor;
-	List	   *kinds;
+	List	   *rules;
+	List	   *ledgers;
 	bool		is_due;
 
 	worker_begin("looking for history that is too old");
 	purge_look();
-	kinds = retention_kinds(SnapshotSelf);
-	retains_kinds = kinds != NIL;
-	is_due = retention_is_due(kinds, now);
+	rules = retention_rules(SnapshotSelf);
+	ledgers = ledgers_read(SnapshotSelf);
+	retains_kinds = rules != NIL || ledgers != NIL;
+	is_due = retention_is_due(rules, ledgers, now);
 	if (leads && has_history())
 		wanted = history_wanted_floor(floor, now);
-	step = retention_step(kinds, floor, wanted);
+	step = retention_step(rules, floor, wanted);
 
 	/* This may be the last transaction before a long sleep. */
 	pgstat_force_next_flush();

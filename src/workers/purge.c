@@ -50,23 +50,6 @@ purge_look(void)
 	begin_next(monotonic_ms());
 }
 
-/* Tell whether the state machine has deleted the retained rows. */
-static bool
-retained_rows_are_gone(void)
-{
-	List	   *kinds = retention_kinds(SnapshotSelf);
-	ListCell   *cell;
-
-	foreach(cell, kinds)
-	{
-		const RetainedKind *kind = lfirst(cell);
-
-		if (kind->range.n_bytes > 0 && kind->range.oldest <= revision)
-			return false;
-	}
-	return true;
-}
-
 /* Drop the values that ANALYZE sampled.  Returns false if a table is busy. */
 static bool
 forget_samples(void)
@@ -113,7 +96,7 @@ purge_tend(void)
 	worker_check();
 	if (history_purge(revision))
 		pause_ms = PAUSE_MS;
-	else if (!state_copy_discard() || !retained_rows_are_gone() || !forget_samples())
+	else if (!state_copy_discard() || retention_holds_upto(revision) || !forget_samples())
 		pause_ms = RETRY_MS;
 	worker_commit();
 	due_ms = pause_ms == 0 ? 0 : monotonic_ms() + pause_ms;

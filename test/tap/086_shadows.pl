@@ -223,6 +223,11 @@ my @calls = (
 	q{SELECT store.objects_at(4), store.objects_at(pg_catalog.now()), store.objects_at('now'),
 		store.revision_at('now'), store.quantity('500m')},
 	'SELECT store.changes(store.history_start())',
+	q{SELECT store_internal.objects_at(4), store_internal.objects_at(pg_catalog.now()),
+		store_internal.objects_at('now'), store_internal.revision_at('now'),
+		store_internal.history_start(), store_internal.retain('Pod', NULL)},
+	q{SELECT store.retain(NULL, '1 day', origin => '/r', except_kinds => '{Pod}');
+		TABLE store.retention; SELECT store.retain(NULL, NULL, origin => '/r')},
 	q{SELECT store.retain('Pod', '1 day'); TABLE store.retention; SELECT store.retain('Pod', NULL)},
 	q{SELECT store.snapshot(), store_internal.etcd_snapshot('postgres')},
 	q{SELECT store.snapshot_with_history()},
@@ -274,13 +279,14 @@ for my $call (@calls)
 }
 is_deeply(\@trapped, [ @calls[ 0 .. 2 ] ], 'the traps work, and no call of the store meets one');
 
-# The overload of patch() is inlined, so its call is not counted.
+# The overload of patch() and three signatures of 0.2 are inlined, so their calls are not counted.
 ok( $node->poll_query_until('postgres', q{SELECT string_agg(proname, ' ' ORDER BY proname)
 		FROM pg_proc p
 		WHERE pronamespace::regnamespace::text ~ '^store' AND prorettype <> 'trigger'::regtype
 			AND pg_stat_get_function_calls(oid) IS NULL},
-		'detach force_new_cluster join keep_identity patch raft_admit raft_evict raft_pledge'
-		  . ' raft_receive raft_stream recover_without_quorum rejoin restore_as_new_cluster'),
+		'detach force_new_cluster history_start join keep_identity patch raft_admit raft_evict'
+		  . ' raft_pledge raft_receive raft_stream recover_without_quorum rejoin'
+		  . ' restore_as_new_cluster retain revision_at'),
 	'all were called but those that need another member');
 
 done_testing();

@@ -97,6 +97,35 @@ is(sql('SET ROLE writer; SELECT count(*) FROM store.objects'), 1, 'other roles g
 sql('DROP ROLE bypasser');
 install($current);
 
+# Users' views and grants stay bound to the functions of 0.2, which got another argument.
+install('0.2');
+sql(<<'SQL');
+CREATE VIEW past AS SELECT (SELECT count(*) FROM store.objects_at(now(), 'ConfigMap')) AS by_time,
+	(SELECT count(*) FROM store.objects_at('infinity')) AS by_text,
+	(SELECT count(*) FROM store.objects_at(store.revision_at(now()))) AS by_revision,
+	store.history_start() < now() AS starts, (SELECT count(kind) FROM store.retention) AS rules;
+CREATE FUNCTION keep() RETURNS void BEGIN ATOMIC SELECT store.retain('Pod', '1 day'); END;
+GRANT SELECT ON past TO PUBLIC;
+GRANT EXECUTE ON FUNCTION store.revision_at TO monitor WITH GRANT OPTION;
+REVOKE EXECUTE ON FUNCTION store.history_start FROM writer;
+ALTER EXTENSION store UPDATE;
+CREATE ROLE later;
+SELECT store.grant_read('later');
+SQL
+is(sql("SET ROLE $_; TABLE past"), '1|1|1|t|0', "a view over the history works for role $_")
+  for qw(reader later);
+is(sql('SET ROLE steward; SELECT keep(); SELECT kind FROM store.retention'),
+	"\nPod", 'so does a function that sets a rule');
+is(sql(<<'SQL'), "t|f\nt", 'grants carry over, and can still name the old signatures');
+SELECT has_function_privilege('monitor', 'store.revision_at'::regproc, 'EXECUTE WITH GRANT OPTION'),
+	has_function_privilege('writer', 'store.history_start'::regproc, 'EXECUTE');
+GRANT EXECUTE ON FUNCTION store.history_start(text), store.objects_at(bigint, text),
+	store.retain(text, interval, text), store_internal.check_revision(bigint, text) TO writer;
+SELECT has_function_privilege('writer', 'store.history_start'::regproc, 'EXECUTE');
+SQL
+sql('DROP FUNCTION keep');
+install($current);
+
 # The scripts of other extensions are no better than their superuser.
 like(
 	error_of("CREATE EXTENSION meddler VERSION '$_'"),

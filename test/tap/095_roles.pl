@@ -445,7 +445,8 @@ my %FUNCTIONS = (
 	RoleFunctions::all());
 my @RESOURCE_FUNCTIONS = grep { ref $FUNCTIONS{$_}[1] } sort keys %FUNCTIONS;
 my %schema_of = map { @$_ } @{ sql(q{SELECT DISTINCT proname, nspname FROM pg_proc
-	JOIN pg_namespace n ON n.oid = pronamespace WHERE nspname IN ('store', 'store_internal')}) };
+	JOIN pg_namespace n ON n.oid = pronamespace WHERE nspname IN ('store', 'store_internal')
+	ORDER BY nspname DESC}) };
 
 sub speaks_as_member
 {

@@ -67,7 +67,7 @@ $wanted{functions} = expected(
 		(SELECT coalesce(string_agg(concat_ws(' ', quote_ident(proargnames[i]),
 				format_type(coalesce(proallargtypes[i], proargtypes[i - 1]), NULL),
 				'DEFAULT ' || regexp_replace(pg_get_function_arg_default(p.oid, i),
-					'::[\w ]+$', '')), ', ' ORDER BY i), '')
+					'::[][\w ]+$', '')), ', ' ORDER BY i), '')
 			FROM generate_series(1, pronargs) AS i),
 		CASE WHEN prokind = 'p' THEN 'procedure'
 			WHEN proallargtypes IS NULL THEN pg_get_function_result(p.oid)

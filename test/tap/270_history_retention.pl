@@ -187,10 +187,10 @@ $other->safe_psql('postgres', q{SET store.request_timeout = '3min'; SELECT store
 check_answers($other, 'a rebuilt member has the retained history');
 
 # Limits
-my $half = sql(q{SELECT bytes / 2 FROM store.retention WHERE kind = 'Widget'});
-sql("SELECT store.retain('Widget', '30 days', '$half')");
-eventually("SELECT bytes BETWEEN $half - 2000 AND $half FROM store.retention WHERE kind = 'Widget'",
-	'the size limit is enforced');
+my $limit = sql(q{SELECT bytes / 4 FROM store.retention WHERE kind = 'Widget'});
+sql("SELECT store.retain('Widget', '30 days', '$limit')");
+eventually("SELECT bytes BETWEEN $limit AND 2 * $limit FROM store.retention WHERE kind = 'Widget'",
+	'the size limit is enforced in both origins');
 raises($changes, 'RS410');
 my $start = sql(q{SELECT store.history_start('Widget')});
 my $LATER = q{SELECT * FROM store.changes('%s', kind => 'Widget')};

@@ -1,0 +1,119 @@
+/*-------------------------------------------------------------------------
+ *
+ * history_health.c
+ *	  Warnings of store.health() about history that is being lost.
+ *
+ * Copyright (c) 2026, store contributors
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "admin/history_health.h"
+
+#include "access/table.h"
+#include "common/release.h"
+#include "executor/spi.h"
+#include "miscadmin.h"
+#include "storage/lmgr.h"
+#include "storage/retention.h"
+#include "utils/acl.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+
+#define MAX_NAMES		3
+#define MAX_NAME_BYTES	64
+
+typedef struct Names
+{
+	StringInfoData text;
+	int			count;
+} Names;
+
+/* Lock a relation and its indexes for reading, unless that would wait. */
+static bool
+try_lock(const char *name)
+{
+	Relation	relation;
+	List	   *indexes;
+	ListCell   *cell;
+
+	if (!ConditionalLockRelationOid(table_oid(name), AccessShareLock))
+		return false;
+	relation = table_open(table_oid(name), NoLock);
+	indexes = RelationGetIndexList(relation);
+	table_close(relation, NoLock);
+	foreach(cell, indexes)
+	{
+		if (!ConditionalLockRelationOid(lfirst_oid(cell), AccessShareLock))
+			return false;
+	}
+	return true;
+}
+
+/*
+ * Clients choose these names, and alerts search the message for phrases.  So a name gets no
+ * space or quote, with which it could pass for another finding.
+ */
+static void
+add_name(Names *names, const char *name)
+{
+	if (names->count++ == 0)
+		initStringInfo(&names->text);
+	if (names->count == MAX_NAMES + 1)
+		appendStringInfoString(&names->text, ", ...");
+	if (names->count > MAX_NAMES)
+		return;
+	appendStringInfoString(&names->text, names->count > 1 ? ", \"" : "\"");
+	for (int i = 0; i < MAX_NAME_BYTES && name[i] != '\0'; i++)
+		appendStringInfoChar(&names->text,
+							 name[i] > ' ' && name[i] <= '~' && name[i] != '"' ? name[i] : '?');
+	appendStringInfoChar(&names->text, '"');
+}
+
+const char *
+history_health_mirrors(void)
+{
+	MemoryContext caller = CurrentMemoryContext;
+	Names		names = {0};
+
+	if (release_installed() < RELEASE_0_2 || !try_lock("mirrors") || !try_lock("keys") ||
+		pg_class_aclcheck(table_oid("mirrors"), GetUserId(), ACL_SELECT) != ACLCHECK_OK)
+		return NULL;
+	SPI_connect();
+	if (SPI_execute("SELECT prefix FROM store.mirrors"
+					" WHERE coalesce(state OPERATOR(pg_catalog.=) 'stalled', true) ORDER BY 1",
+					true, MAX_NAMES + 1) != SPI_OK_SELECT)
+		elog(ERROR, "could not read store.mirrors");
+	MemoryContextSwitchTo(caller);
+	for (uint64 i = 0; i < SPI_processed; i++)
+		add_name(&names, SPI_getvalue(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, 1));
+	SPI_finish();
+	return names.count == 0 ? NULL :
+		psprintf("mirror is stalled: %s (see store.mirrors)", names.text.data);
+}
+
+/* The monitor grant shows no origins, so only the kinds are named. */
+const char *
+history_health_retention(void)
+{
+	Names		names = {0};
+	List	   *ledgers;
+	List	   *rules;
+	ListCell   *cell;
+
+	if (release_installed() < RELEASE_0_3 || !try_lock("cluster_data"))
+		return NULL;
+	ledgers = ledgers_read(GetActiveSnapshot());
+	if (ledgers == NIL || !try_lock("resources"))
+		return NULL;
+	rules = retention_rules(GetActiveSnapshot());
+	foreach(cell, rules)
+	{
+		const RetentionRule *rule = lfirst(cell);
+
+		if (ledgers_shortfalls(ledgers, rule, GetCurrentTimestamp()) != NIL)
+			add_name(&names, rule->scope.kind ? rule->scope.kind : "*");
+	}
+	return names.count == 0 ? NULL :
+		psprintf("retention is not met, because max_size is too small for kind %s"
+				 " (see store.retention)", names.text.data);
+}
