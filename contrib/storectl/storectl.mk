@@ -20,6 +20,7 @@ install-tools:
 	for dir in $(TOOLS_DATA_DIRS); do \
 		install -D -m 644 -t '$(DESTDIR)$(TOOLS_DIR)'/$$dir $(srcdir)/contrib/$$dir/*.* || \
 		exit; done
+	install -D -m 644 -t '$(DESTDIR)$(TOOLS_DIR)/kubernetes' $(srcdir)/contrib/kubernetes/*.yaml
 	for file in $(TOOLS_PROGRAMS); do \
 		install -D $(srcdir)/contrib/$$file '$(DESTDIR)$(TOOLS_DIR)'/$$file || exit; done
 	for dir in $(TOOLS_BINDIRS); do $(MKDIR_P) '$(DESTDIR)'$$dir && \

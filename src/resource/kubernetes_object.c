@@ -25,8 +25,22 @@ static const char protobuf_prefix[] = {'k', '8', 's', 0};
 static const uint8 cbor_prefix[] = {0xd9, 0xd9, 0xf7};
 static const char encrypted_prefix[] = {'k', '8', 's', ':', 'e', 'n', 'c', ':'};
 
+/*
+ * How "storectl mirror --kubeconfig" begins its JSON.  No API server does: it clears the
+ * resourceVersion before it stores an object.
+ */
+static const char mirrored_prefix[] = "{\"metadata\":{\"resourceVersion\":\"";
+
 #define HAS_PREFIX(bytes, prefix) \
 	((bytes).length >= sizeof(prefix) && memcmp((bytes).data, prefix, sizeof(prefix)) == 0)
+
+static bool
+is_mirrored(Bytes value)
+{
+	Size		length = strlen(mirrored_prefix);
+
+	return value.length >= length && memcmp(value.data, mirrored_prefix, length) == 0;
+}
 
 static Bytes
 without_prefix(Bytes value)
@@ -228,7 +242,8 @@ kubernetes_decode(Bytes value, const ResourceKey *key, int64 revision)
 		claims.kind = bytes_from_string(key->kind);
 		claims.name = bytes_from_string(key->name);
 		claims.namespace = key->namespace ? bytes_from_string(key->namespace) : (Bytes) {0};
-		claims.resource_version = bytes_from_string(revision_text);
+		if (!is_mirrored(value))
+			claims.resource_version = bytes_from_string(revision_text);
 	}
 	if (is_protobuf)
 		decoded = kubernetes_decode_protobuf(without_prefix(value), &claims, &problem);

@@ -46,7 +46,8 @@ extern bool kubernetes_identify(Bytes key, Bytes value, int rules, KubernetesIde
 /*
  * Show a value as the API server would.  With the key that kubernetes_identify() found,
  * and the revision of the value, which becomes metadata.resourceVersion; without a key
- * (NULL) just what the value has.  palloc'd.
+ * (NULL) just what the value has.  An object from an API mirror keeps the resourceVersion
+ * of its source.  palloc'd.
  */
 extern Jsonb *kubernetes_decode(Bytes value, const ResourceKey *key, int64 revision);
 

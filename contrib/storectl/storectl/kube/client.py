@@ -1,6 +1,7 @@
 """Requests to an API server, as plain JSON: the library's models would drop unknown fields."""
 
 import json
+import socket
 import threading
 import time
 import warnings
@@ -11,6 +12,7 @@ from urllib.parse import urlencode
 from storectl import VERSION
 from storectl.errors import CommandError, Exit
 from storectl.kube import credentials
+from storectl.output import warn
 
 Object = dict[str, Any]
 Query = Mapping[str, str | int]
@@ -21,6 +23,13 @@ READ_SECONDS = 70  # the API server ends requests after 60 s
 RELOAD_SECONDS = 300
 THROTTLED_ATTEMPTS = 8
 CONNECTIONS = 8  # kept open between requests; more are opened as needed
+# An idle watch must notice within 15 s that its peer is gone.
+TCP_OPTIONS = {"TCP_NODELAY": 1, "TCP_KEEPIDLE": 5, "TCP_KEEPINTVL": 3, "TCP_KEEPCNT": 3}
+SOCKET_OPTIONS = [(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)] + [
+    (socket.IPPROTO_TCP, getattr(socket, name), value)
+    for name, value in TCP_OPTIONS.items()
+    if hasattr(socket, name)
+]
 
 
 class ApiError(CommandError):
@@ -46,6 +55,8 @@ class Client:
         self.kubeconfig, self.context = kubeconfig, context
         self.lock = threading.Lock()
         self.load()
+        if not self.configuration.verify_ssl:
+            warn(f"{kubeconfig}: the API server's certificate is not verified")
 
     def load(self) -> None:
         self.configuration = credentials.load(self.kubeconfig, self.context)
@@ -55,8 +66,9 @@ class Client:
         from kubernetes.client.rest import RESTClientObject
         from urllib3.exceptions import InsecureRequestWarning
 
-        warnings.simplefilter("ignore", InsecureRequestWarning)  # load() has warned
+        warnings.simplefilter("ignore", InsecureRequestWarning)  # __init__() warns once
         pool = RESTClientObject(self.configuration, maxsize=CONNECTIONS).pool_manager
+        pool.connection_pool_kw["socket_options"] = SOCKET_OPTIONS
         if name := self.configuration.tls_server_name:
             pool.connection_pool_kw["server_hostname"] = name
         self.pool = pool

@@ -5,8 +5,8 @@ import os
 from argparse import ArgumentParser
 from typing import Any
 
+from storectl.database import describe
 from storectl.errors import CommandError, Exit
-from storectl.output import warn
 
 IN_CLUSTER = "in-cluster"
 IMPERSONATION = ("as", "as-uid", "as-groups", "as-user-extra")
@@ -35,6 +35,10 @@ def read_kubeconfig(path: str, context: str | None, configuration: Any) -> None:
     if not any(os.path.exists(os.path.expanduser(part)) for part in path.split(os.pathsep)):
         raise CommandError(f"{path}: No such file or directory")
     files = KubeConfigMerger(path)
+    for section in "clusters", "contexts", "users":
+        for entry in files.config.value[section]:
+            # For its error messages, the library names each entry after its whole content.
+            entry.name = f'{section} entry "{entry.value["name"]}"'
     loader = KubeConfigLoader(
         files.config, context, config_base_path=None, config_persister=files.save_changes
     )
@@ -65,11 +69,13 @@ def load(path: str, context: str | None) -> Any:
     logging.getLogger().addHandler(errors)
     try:
         if path == IN_CLUSTER:
-            kubernetes.config.load_incluster_config(configuration)
+            kubernetes.config.load_incluster_config(configuration, try_refresh_token=False)
         else:
             read_kubeconfig(path, context, configuration)
     except kubernetes.config.ConfigException as error:
         raise CommandError(f"{path}: {error}") from None
+    except OSError as error:
+        raise CommandError(describe(error)) from None
     except (yaml.YAMLError, AttributeError, KeyError, TypeError, ValueError):
         # The parser's message would quote the file, and with it a token.
         hint = 'Check it with "kubectl config view".'
@@ -79,6 +85,6 @@ def load(path: str, context: str | None) -> Any:
     if errors.messages:
         message = f"{path}: could not get credentials: {errors.messages[0]}"
         raise CommandError(message, code=Exit.UNAVAILABLE)
-    if not configuration.verify_ssl:
-        warn(f"{path}: the API server's certificate is not verified")
+    # The hook would run a plugin for every request in the last 5 minutes of a token.
+    configuration.refresh_api_key_hook = None
     return configuration

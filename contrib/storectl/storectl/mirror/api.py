@@ -1,14 +1,67 @@
-"""Follows a cluster through its API server."""
+"""The options of "storectl mirror --kubeconfig", which follows a cluster through its API server.
 
-from argparse import ArgumentParser, Namespace
+api_follower writes to api_target what api_kinds' threads queue: one api_reader for each kind,
+which reads api_source and encodes with api_objects.
+"""
+
+import re
+import signal
+import sys
+from argparse import ArgumentParser, ArgumentTypeError, Namespace
 
 from storectl.errors import CommandError, Exit
 from storectl.kube import credentials
 
+ETCD_OPTIONS = (
+    "advance_revisions",
+    "cutover",
+    "from_ca",
+    "from_cert",
+    "from_key",
+    "from_password_file",
+    "from_user",
+)
+
+
+def names(text: str) -> list[str]:
+    found = [name.strip() for name in text.lower().split(",")]
+    if not all(found):
+        raise ArgumentTypeError("expected names such as pods,deployments.apps")
+    return found
+
 
 def add_arguments(parser: ArgumentParser) -> None:
-    credentials.add_arguments(parser, "mirror a cluster through its API server")
+    credentials.add_arguments(parser, "mirror a cluster through its API server, into --origin")
+    add = parser.add_argument_group("with --kubeconfig").add_argument
+    for flag, text in (
+        ("--kinds", "only these, such as pods,*.apps (default: all but leases and events)"),
+        ("--skip-kinds", "leave these out"),
+    ):
+        add(flag, metavar="PLURAL[.GROUP],...", type=names, action="extend", default=[], help=text)
+    add("--secret-values", action="store_true", help="store the values of Secrets, unencrypted")
+    if parser.get_default("compare_interval") is None:
+        add("--compare-interval", metavar="SECONDS", type=float, default=60)
+
+
+def prefix_of(origin: bytes | None) -> bytes:
+    # In a key, /services/endpoints would pass for the API server's own path of Endpoints.
+    path = (origin or b"").rstrip(b"/")
+    if not re.fullmatch(rb"(/[\w.:@-]+)+", path) or len(path) > 200 or path.endswith(b"/services"):
+        hint = 'Use up to 200 letters, digits and "/_.:@-", not ending in "/services".'
+        raise CommandError("--kubeconfig requires an --origin such as /prod", hint, Exit.USAGE)
+    return path + b"/"
 
 
 def run(options: Namespace) -> Exit:
-    raise CommandError("not implemented")
+    given = [name for name in ETCD_OPTIONS if getattr(options, name)]
+    if given or options.prefix != b"/registry/":
+        flag = (given or ["prefix"])[0].replace("_", "-")
+        raise CommandError(f"--{flag} does not apply to --kubeconfig", code=Exit.USAGE)
+    prefix = prefix_of(options.origin)
+    # Other commands import this module too, and should not wait for the libraries.
+    from storectl.mirror.api_follower import ApiFollower
+
+    # A container's first process ignores signals by default.  A normal exit also removes the
+    # files in which the library keeps a kubeconfig's keys.
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(Exit.OK))
+    ApiFollower(options, prefix).run()

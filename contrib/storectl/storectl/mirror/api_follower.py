@@ -1,0 +1,210 @@
+"""Writes what the readers of an API mirror queue, across failures of either side."""
+
+import json
+import re
+import secrets
+import sys
+import time
+from argparse import Namespace
+from contextlib import closing, suppress
+from dataclasses import replace
+from typing import NoReturn
+
+import psycopg2
+
+from storectl.database import connect, describe
+from storectl.errors import CommandError
+from storectl.etcd import MIRROR_RECORDS, shown
+from storectl.etcd_messages import prefix_end
+from storectl.kube.client import Client
+from storectl.mirror.api_kinds import DEFINING, Kinds, is_wanted
+from storectl.mirror.api_reader import Reader
+from storectl.mirror.api_source import OtherCluster, Source, identify
+from storectl.mirror.api_target import UNVERIFIED, ApiTarget, Change, Gap, Item, Removal
+from storectl.mirror.follower import (
+    DELAY_SECONDS,
+    HEARTBEAT_SECONDS,
+    REPORT_SECONDS,
+    RETRY_SECONDS,
+    is_transient,
+)
+from storectl.mirror.target import Conflict
+from storectl.output import print_line, progress, warn
+
+SOURCE_PREFIX = "kubernetes-api"  # in the checkpoint, in place of an etcd prefix
+BATCH_SECONDS = 0.1
+# The API server accepts 10,000 levels of nesting.  Such an object must not stop its kind.
+RECURSION_LIMIT = 10_200
+
+
+class ApiFollower:
+    target: ApiTarget
+    kinds: Kinds
+
+    def __init__(self, options: Namespace, prefix: bytes) -> None:
+        self.options, self.prefix = options, prefix
+        self.client = Client(options.kubeconfig, options.context)
+        self.source = Source(self.client, identify(self.client), self.client.server)
+        self.owner = secrets.token_hex(8)
+        self.has_started = False
+        self.reported_at = 0.0
+        self.listing: set[str] = set()  # kinds of which a part of a list is written
+
+    def check_destination(self) -> None:
+        prefix, hint = self.prefix, "Choose another --origin."
+        for key in self.target.keys_between(MIRROR_RECORDS, prefix_end(MIRROR_RECORDS)):
+            other = key.removeprefix(MIRROR_RECORDS).partition(b"\0")[0]
+            if other.startswith(prefix) or prefix.startswith(other):
+                raise CommandError(f"{shown(prefix)} overlaps the mirror of {shown(other)}", hint)
+        if self.target.call("KV/Range", key=prefix, range_end=prefix_end(prefix), limit=1).kvs:
+            raise CommandError(f"the store already has keys with the prefix {shown(prefix)}", hint)
+
+    def check_resumption(self) -> None:
+        """Without --relist, refuse what would overwrite or delete the copy."""
+        state = self.target.state
+        if state.source_prefix != SOURCE_PREFIX:
+            message = f"{shown(self.prefix)} is a mirror of an etcd"
+            raise CommandError(message, "Choose another --origin, or --remove that mirror.")
+        if self.options.relist:
+            return
+        Source(self.client, state.cluster_id, state.source).check(self.source.cluster_id)
+        for name, position in self.target.positions().items():
+            resource = position.resource
+            if not is_wanted(resource, self.options) and self.target.has_objects(resource):
+                message = f"the copy has {name}, which --kinds or --skip-kinds leaves out"
+                raise CommandError(message, "Add --relist to delete them from the copy.")
+
+    def claim(self) -> None:
+        """Take the checkpoint over from any process that is still writing it."""
+        target = self.target
+        target.load()
+        if target.value:
+            self.check_resumption()
+        else:
+            self.check_destination()
+            target.open_gap("initial copy")
+        state = target.state
+        state.owner, state.source_prefix = self.owner, SOURCE_PREFIX
+        for position in target.positions().values():
+            if not is_wanted(position.resource, self.options):
+                target.remove_kind(Removal(position.resource, Gap("removed kind")))
+            elif self.options.relist:
+                target.advance(Change(replace(position, version=""), gap=Gap("relist")))
+        # Last, so that no position of one cluster is ever valid for another.
+        state.source, state.cluster_id = self.source.server, self.source.cluster_id
+        target.commit()
+        self.has_started = True
+        progress(f"mirroring {self.source.server} into {shown(self.prefix)}")
+        if not self.source.cluster_id:
+            warn("namespace kube-system is forbidden, so only the address identifies the cluster")
+
+    def apply(self, item: Item) -> None:
+        target = self.target
+        if isinstance(item, Removal):
+            target.remove_kind(item)
+            self.listing.discard(str(item.resource))
+            return
+        resource, version = item.position.resource, item.position.version
+        if item.op and target.now() - target.state.synced_at > DELAY_SECONDS:
+            target.note_gap(Gap("delay"))
+        target.advance(item)
+        (self.listing.discard if version else self.listing.add)(str(resource))
+        if re.fullmatch("[0-9]{1,18}", version):
+            target.state.revision = max(target.state.revision, int(version))
+        if item.op and resource.kind in DEFINING:
+            self.kinds.rediscover.set()
+
+    def note_problems(self) -> list[Reader]:
+        """Return the readers that count.  One that has copied before is never just skipped."""
+        readers = []
+        for name, reader in sorted(self.kinds.readers.items(), reverse=True):
+            problem, is_skipped = reader.problem, reader.is_skipped
+            effect = f"skipping {name}" if is_skipped else f"{name} are stale"
+            self.kinds.report(name, problem and f"{effect}: {problem}")
+            if is_skipped:
+                continue
+            readers.append(reader)
+            if reader.failures == 1:
+                self.kinds.rediscover.set()
+            if problem:
+                self.target.note_stale(reader.resource)
+        return readers
+
+    def step(self) -> None:
+        kinds, target = self.kinds, self.target
+        if kinds.error:
+            raise kinds.error
+        gap = target.state.gap
+        # Read the readers' state before the queue, which then has all that the state covers.
+        confirmed_at = self.source.confirmed_at if kinds.is_discovered else 0
+        readers = self.note_problems()
+        synced_at = min([confirmed_at, *(reader.current_at() for reader in readers)])
+        is_verified = not any(reader.needs_comparison() for reader in readers)
+        is_whole = not any(reader.repair or reader.problem for reader in readers)
+        for item in kinds.queue.take():
+            self.apply(item)
+
+        is_whole = is_whole and not self.listing
+        if not is_verified:
+            target.note_gap(Gap(UNVERIFIED))
+        if is_whole and synced_at:
+            target.state.synced_at = max(target.state.synced_at, synced_at + target.clock_offset)
+        if not is_whole or time.time() - synced_at >= HEARTBEAT_SECONDS:
+            target.fall_behind()
+        elif is_verified:
+            target.end_gap()
+            self.report(len(readers), synced_at)
+        # A mirror that never synchronized shows as stalled only if it stops writing.
+        is_alive = target.state.synced_at or time.time() - confirmed_at < HEARTBEAT_SECONDS
+        is_due = abs(target.now() - target.state.updated_at) >= HEARTBEAT_SECONDS and is_alive
+        if target.batch or is_due or gap != target.state.gap:
+            target.commit()
+
+    def report(self, kinds: int, synced_at: float) -> None:
+        if time.time() - self.reported_at >= REPORT_SECONDS:
+            self.reported_at = time.time()
+            revision, lag = self.target.state.revision, round(self.reported_at - synced_at, 2)
+            status = {"source_revision": revision, "lag_seconds": lag, "kinds": kinds}
+            text = f"following {kinds} kinds at resource version {revision}, lag {lag} s"
+            print_line(json.dumps(status) if self.options.json else text)
+
+    def follow(self) -> NoReturn:
+        session = connect(self.options)
+        with closing(session.connection):
+            self.target = ApiTarget(session, self.prefix)
+            while not self.has_started:
+                with suppress(Conflict):
+                    self.claim()
+            if self.target.state.owner != self.owner:
+                raise CommandError("another process has taken over or removed this mirror")
+            self.listing.clear()
+            self.kinds = Kinds(self.source, self.target, self.options)
+            try:
+                self.kinds.start()
+                while True:
+                    began = time.monotonic()
+                    self.step()
+                    time.sleep(max(0, began + BATCH_SECONDS - time.monotonic()))
+            finally:
+                self.kinds.stop()
+
+    def run(self) -> NoReturn:
+        """The readers retry the source.  After a failure of the store, all resume from it."""
+        sys.setrecursionlimit(RECURSION_LIMIT)
+        problem, failed_at = "", 0.0
+        while True:
+            try:
+                self.follow()
+            except Conflict:
+                continue
+            except OtherCluster:
+                message = f"{shown(self.prefix)} was copied from a different cluster"
+                hint = "Use --origin for another cluster, or --relist to overwrite the copy."
+                raise CommandError(f"{message} than {self.client.server}", hint) from None
+            except (CommandError, psycopg2.Error) as error:
+                if not (self.has_started and is_transient(error)):
+                    raise
+                if describe(error) != problem or time.time() - failed_at > REPORT_SECONDS:
+                    warn(f"{describe(error)}; retrying")
+                problem, failed_at = describe(error), time.time()
+                time.sleep(RETRY_SECONDS)

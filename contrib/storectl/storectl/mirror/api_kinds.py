@@ -1,0 +1,199 @@
+"""Chooses the kinds to mirror, and runs the threads that read them."""
+
+import threading
+from argparse import Namespace
+from collections.abc import Callable
+from dataclasses import replace
+from fnmatch import fnmatchcase
+from urllib.parse import quote
+
+from storectl.errors import CommandError
+from storectl.kube.client import ApiError, Client
+from storectl.kube.discovery import Resource, discover
+from storectl.mirror.api_objects import Entry, Redactor, Renderer, is_secret
+from storectl.mirror.api_reader import Reader, checked_response
+from storectl.mirror.api_source import Channel, Source, Stopped
+from storectl.mirror.api_target import RESERVED_BYTES, ApiTarget, Gap, Position, Queue, Removal
+from storectl.mirror.follower import HEARTBEAT_SECONDS, RETRY_SECONDS
+from storectl.output import warn
+
+# Mirrored only if --kinds has one of these names.  The two kinds of Events are the same objects.
+OPTIONAL = {
+    "leases.coordination.k8s.io": ("leases", "leases.coordination.k8s.io"),
+    "events": ("events",),
+    "events.events.k8s.io": ("events.events.k8s.io",),
+}
+# A change to one of these objects can add or remove kinds.
+DEFINING = ("CustomResourceDefinition", "APIService")
+DISCOVERY_SECONDS = 30
+PROBE_SECONDS = 1
+
+
+def matches(resource: Resource, patterns: list[str]) -> bool:
+    names = resource.plural, str(resource)
+    return any(fnmatchcase(name, pattern) for name in names for pattern in patterns)
+
+
+def is_wanted(resource: Resource, options: Namespace) -> bool:
+    if matches(resource, options.skip_kinds):
+        return False
+    if names := OPTIONAL.get(str(resource)):
+        return any(name in options.kinds for name in names)
+    return matches(resource, options.kinds or ["*"])
+
+
+def is_gone(client: Client, resource: Resource) -> bool:
+    """Discovery also omits a kind while its API is starting, broken or no longer served."""
+    definition = f"/apis/apiextensions.k8s.io/v1/customresourcedefinitions/{quote(str(resource))}"
+    service = f"/apis/apiregistration.k8s.io/v1/apiservices/{resource.version}.{resource.group}"
+    try:
+        return (
+            client.get(f"{resource.path()}?limit=1") is None
+            and client.get(definition) is None
+            and not (client.get(service) or {}).get("spec", {}).get("service")
+        )
+    except ApiError:
+        return False
+
+
+class Kinds:
+    """A reader for each kind, and a thread each for probes, discovery and comparisons."""
+
+    def __init__(self, source: Source, target: ApiTarget, options: Namespace) -> None:
+        self.source, self.options = source, options
+        self.target = target  # other threads only ask it for the moment
+        self.queue, self.channel = Queue(), Channel(source)
+        self.readers: dict[str, Reader] = {}  # replaced, not changed, because threads iterate it
+        self.threads: dict[str, threading.Thread] = {}
+        self.redactor = Redactor(())
+        self.rediscover = threading.Event()
+        self.is_discovered = False  # the last discovery succeeded
+        self.complete = target.moment()  # when there was no kind without a reader
+        self.problems: dict[str, str] = {}  # as last reported, by subject
+        self.error: Exception | None = None  # has ended a thread, and must end the mirror
+
+    def spawn(self, function: Callable[[], None]) -> threading.Thread:
+        def run() -> None:
+            try:
+                function()
+            except Stopped:
+                pass
+            except Exception as error:
+                self.error = error
+
+        thread = threading.Thread(target=run, daemon=True)
+        thread.start()
+        return thread
+
+    def start(self) -> None:
+        for position in self.target.positions().values():
+            if position.is_redacted:
+                self.redactor = Redactor(self.target.objects(position.resource))
+            self.add(position, self.target.entries(position.resource))
+        for function in self.probe_forever, self.discover_forever, self.compare_forever:
+            self.spawn(function)
+
+    def stop(self) -> None:
+        self.channel.stop()
+        self.queue.close()
+        for reader in self.readers.values():
+            reader.channel.stop()
+
+    def add(self, position: Position, entries: dict[bytes, Entry] | None) -> None:
+        resource, target = position.resource, self.target
+        redactor = self.redactor if is_secret(resource) and not self.options.secret_values else None
+        if position.is_redacted != bool(redactor):
+            position = Position(resource, bool(redactor))
+        renderer = Renderer(target.prefix, resource, target.max_bytes - RESERVED_BYTES, redactor)
+        reader = Reader(self.source, self.queue, renderer, position, entries, self.complete)
+        self.readers = self.readers | {str(resource): reader}
+        self.channel.sleep(0)  # stop() may have missed this reader
+        self.threads[str(resource)] = self.spawn(reader.run)
+
+    def halt(self, name: str) -> None:
+        self.readers[name].channel.stop()
+        self.threads.pop(name).join()
+
+    def report(self, subject: str, problem: str) -> None:
+        """Warn once of each problem."""
+        if problem and self.problems.get(subject) != problem:
+            warn(problem)
+        self.problems[subject] = problem
+
+    def probe_forever(self) -> None:
+        while True:
+            try:
+                self.source.probe()
+                self.report("probe", "")
+            except CommandError as error:
+                self.report("probe", f"{error}; retrying")
+            self.channel.sleep(PROBE_SECONDS)
+
+    def refresh(self) -> None:
+        began, found = self.target.moment(), discover(self.source.client)
+        self.source.confirm()
+        for version, reason in found.failures.items():
+            self.report(version, f"skipping {version}: {reason}")
+        broken = {version.rpartition("/")[0] for version in found.failures}
+        served = [r for r in found.preferred() if r.verbs >= {"list", "watch"}]
+        for pattern in self.options.kinds + self.options.skip_kinds:
+            if not any(matches(resource, [pattern]) for resource in served):
+                self.report(pattern, f'no kind matches "{pattern}"; see "kubectl api-resources"')
+        wanted = {
+            str(r): replace(r, verbs=frozenset()) for r in served if is_wanted(r, self.options)
+        }
+        for name, reader in self.readers.items():
+            resource = wanted.get(name)
+            if resource == reader.resource or reader.resource.group in broken:
+                continue
+            if resource:
+                self.halt(name)
+                self.add(Position(resource, False), reader.entries if reader.is_recorded else None)
+            elif not (reader.is_recorded and reader.entries) or self.confirms_removal(reader):
+                self.remove(name)
+        for name in wanted.keys() - self.readers.keys():
+            self.add(Position(wanted[name], False), None)
+        self.complete = began
+
+    def confirms_removal(self, reader: Reader) -> bool:
+        result = is_gone(self.source.client, reader.resource)
+        self.source.confirm()
+        return result
+
+    def remove(self, name: str) -> None:
+        self.halt(name)
+        reader = self.readers[name]
+        self.queue.put(Removal(reader.resource, Gap("removed kind", reader.trusted)))
+        self.readers = {key: value for key, value in self.readers.items() if key != name}
+
+    def discover_forever(self) -> None:
+        while True:
+            self.rediscover.clear()
+            try:
+                with checked_response():
+                    self.refresh()
+                self.is_discovered = True
+                self.rediscover.wait(DISCOVERY_SECONDS)
+            except CommandError as error:
+                self.is_discovered = False
+                if self.source.confirmed_at > self.source.failed_at + HEARTBEAT_SECONDS:
+                    self.report("discovery", f"could not discover kinds: {error}; retrying")
+            # Discovery shows a new definition only after a moment.
+            self.channel.sleep(RETRY_SECONDS)
+
+    def compare(self, reader: Reader) -> None:
+        subject = f"compare {reader.resource}"
+        try:
+            reader.compare(self.channel, self.target.moment())
+            self.report(subject, "")
+        except CommandError as error:
+            reader.distrust()
+            self.report(subject, f"could not compare {reader.resource}: {error}; retrying")
+            self.channel.sleep(RETRY_SECONDS)
+
+    def compare_forever(self) -> None:
+        while True:
+            for reader in self.readers.values():
+                if reader.is_comparison_due(self.options.compare_interval):
+                    self.compare(reader)
+            self.channel.sleep(PROBE_SECONDS / 4)

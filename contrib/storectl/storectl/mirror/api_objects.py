@@ -1,0 +1,158 @@
+"""The keys and values under which an API mirror stores objects."""
+
+import hashlib
+import hmac
+import json
+import secrets
+from collections.abc import Iterable
+from typing import Any, NamedTuple
+
+from storectl.kube.client import Object
+from storectl.kube.discovery import Resource
+from storectl.kube.redaction import REDACTED
+
+MAX_KEY_BYTES = 2048
+MAX_DEPTH = 128  # STORE_MAX_DEPTH
+HEAD_BYTES = 160  # of a value; they include its stamp
+# Tools that repeat a Secret's values in an annotation.
+REVEALING_ANNOTATIONS = (
+    "kubectl.kubernetes.io/last-applied-configuration",
+    "kapp.k14s.io/original",
+    "openshift.io/token-secret.value",
+)
+IDENTIFYING_FIELDS = ("name", "namespace", "uid", "resourceVersion", "creationTimestamp")
+ENCODER = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"), sort_keys=True)
+
+
+class Entry(NamedTuple):
+    """What the mirror remembers of a stored object, to compare it with the source."""
+
+    stamp: bytes
+    digest: bytes
+
+
+class Rendered(NamedTuple):
+    key: bytes
+    value: bytes
+    omission: str  # why the value is only a placeholder; empty if it is not
+
+    def entry(self) -> Entry:
+        return Entry(stamp_of(self.value), hashlib.sha256(self.value).digest())
+
+
+def directory(resource: Resource) -> bytes:
+    return f"{resource.group}/{resource.plural}/".lstrip("/").encode()
+
+
+def is_secret(resource: Resource) -> bool:
+    return str(resource) == "secrets"
+
+
+def head(metadata: Object) -> str:
+    """Begin a value.  By these first bytes, store.decode() knows to keep the resourceVersion."""
+    version, uid = (json.dumps(str(metadata.get(name, ""))) for name in ("resourceVersion", "uid"))
+    return f'{{"metadata":{{"resourceVersion":{version},"uid":{uid},'
+
+
+def stamp_of(value: bytes) -> bytes:
+    """Return the resourceVersion and the uid with which a value begins."""
+    return b" ".join(value[:HEAD_BYTES].split(b'"', 10)[5:10:4])
+
+
+def encode(fields: Object) -> bytes:
+    """Equal objects give equal bytes, whether they came from a list or from a watch."""
+    rest = dict(fields)
+    metadata = rest.pop("metadata")
+    others = {k: v for k, v in metadata.items() if k not in ("resourceVersion", "uid")}
+    text = f"{head(metadata)}{ENCODER.encode(others)[1:]},{ENCODER.encode(rest)[1:]}"
+    return text.encode(errors="backslashreplace")
+
+
+def is_too_deep(fields: Object) -> bool:
+    level: list[Any] = [fields]
+    for _ in range(MAX_DEPTH):
+        children = (c.values() if isinstance(c, dict) else c for c in level)
+        level = [v for values in children for v in values if isinstance(v, (dict, list))]
+        if not level:
+            return False
+    return True
+
+
+class Redactor:
+    """Replaces a Secret's values by keyed hashes.  The key exists only in this process.
+
+    A value that an earlier process stored keeps its marker, provided that this one sees the Secret
+    at the stored version, and can thus tell which value the marker stands for.
+    """
+
+    def __init__(self, stored: Iterable[Object]) -> None:
+        self.key = secrets.token_bytes(32)
+        self.stored = {
+            secret["metadata"]["uid"]: (secret["metadata"]["resourceVersion"], secret["data"])
+            for secret in stored
+            if secret.get("data") and all(v.startswith(REDACTED) for v in secret["data"].values())
+        }
+        self.aliases: dict[str, dict[str, str]] = {}  # stored markers, by uid and own marker
+
+    def marker(self, *parts: str) -> str:
+        digest = hmac.digest(self.key, json.dumps(parts).encode(), "sha256")
+        return f"{REDACTED} {digest[:8].hex()})"
+
+    def markers(self, metadata: Object, data: dict[str, str]) -> dict[str, str]:
+        """The result for one version never changes, so two threads can compare theirs."""
+        uid = metadata["uid"]
+        own = {name: self.marker(uid, name, value) for name, value in data.items()}
+        if uid not in self.stored:
+            return own
+        version, stored = self.stored[uid]
+        is_same = version == metadata["resourceVersion"] and stored.keys() == own.keys()
+        aliases = self.aliases.setdefault(uid, {own[n]: stored[n] for n in own} if is_same else {})
+        if is_same and not aliases:
+            return dict(stored)
+        return {name: aliases.get(marker, marker) for name, marker in own.items()}
+
+    def redact(self, secret: Object) -> Object:
+        metadata = dict(secret["metadata"])
+        annotations = metadata.pop("annotations", None) or {}
+        if kept := {k: v for k, v in annotations.items() if k not in REVEALING_ANNOTATIONS}:
+            metadata["annotations"] = kept
+        data = {"data": self.markers(metadata, secret["data"])} if secret.get("data") else {}
+        return secret | data | {"metadata": metadata}
+
+
+class Renderer:
+    """Turns the objects of one kind into keys and values."""
+
+    def __init__(
+        self, origin: bytes, resource: Resource, max_bytes: int, redactor: Redactor | None
+    ) -> None:
+        self.prefix = origin + directory(resource)
+        self.type = {"apiVersion": resource.api_version, "kind": resource.kind}
+        self.max_bytes = max_bytes
+        self.redactor = redactor
+
+    def name(self, metadata: Object) -> str:
+        """Shorten a name that no key can hold.  RBAC objects have no limit of their own."""
+        name: str = metadata["name"]
+        if len(self.prefix) + len(f"{metadata.get('namespace')}/{name}".encode()) <= MAX_KEY_BYTES:
+            return name
+        return f"{name[:200]}...{hashlib.sha256(name.encode()).hexdigest()}"
+
+    def key(self, metadata: Object) -> bytes:
+        path = filter(None, (metadata.get("namespace"), self.name(metadata)))
+        return self.prefix + "/".join(path).encode()
+
+    def render(self, fields: Object) -> Rendered:
+        fields = (self.redactor.redact(fields) if self.redactor else fields) | self.type
+        metadata, value = fields["metadata"], encode(fields)
+        name, omission = self.name(metadata), ""
+        if name != metadata["name"]:
+            omission = "the name is too long for the store"
+        elif len(value) > self.max_bytes:
+            omission = f"{len(value)} bytes are too large for store.etcd_max_request_bytes"
+        elif value.count(b"{") + value.count(b"[") > MAX_DEPTH and is_too_deep(fields):
+            omission = f"nested more than {MAX_DEPTH} levels deep"
+        if omission:
+            kept = {field: metadata[field] for field in IDENTIFYING_FIELDS if field in metadata}
+            value = encode(self.type | {"metadata": kept | {"name": name}, "unreadable": omission})
+        return Rendered(self.key(metadata), value, omission)

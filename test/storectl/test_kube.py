@@ -1,0 +1,192 @@
+"""The Kubernetes client's parsers and credentials.  Run by 532_kube_client.pl."""
+
+import json
+import os
+import random
+import tempfile
+import unittest
+from pathlib import Path
+from unittest.mock import patch
+
+from fake_apiserver import FakeApiServer
+
+from storectl.errors import CommandError, Exit
+from storectl.kube import streams
+from storectl.kube.client import ApiError, Client
+from storectl.mirror.api import prefix_of
+
+SEED = int(os.environ.get("STORE_SEED", "1"))
+ROUNDS = int(os.environ.get("FUZZ_ROUNDS", "500"))
+TOKEN = "hunter2"
+VERSION = "client.authentication.k8s.io/v1"
+
+
+def random_value(chance, depth=3):
+    choice = chance.randrange(4 if depth else 2)
+    if choice < 2:
+        return chance.choice([None, True, 0, -12345, 1.5e-30, "", 'é"\\\n]},😀', "items"])
+    values = [random_value(chance, depth - 1) for _ in range(chance.randrange(4))]
+    return values if choice == 2 else {chance.choice(["items", "a", "é"]): v for v in values}
+
+
+def split(chance, data):
+    cuts = sorted(chance.randrange(len(data) + 1) for _ in range(chance.choice([0, 3, len(data)])))
+    return [data[a:b] for a, b in zip([0, *cuts], [*cuts, len(data)], strict=True) if a < b]
+
+
+class Streams(unittest.TestCase):
+    def lists(self, chance):
+        for _ in range(ROUNDS):
+            items = [random_value(chance) for _ in range(chance.randrange(4))]
+            members = [("items", items), ("metadata", random_value(chance)), ("n", 1.5e30)]
+            chance.shuffle(members)
+            style = {"ensure_ascii": chance.random() < 0.5, "indent": chance.choice([None, 1])}
+            yield dict(members), json.dumps(dict(members), **style).encode()
+
+    def test_list_equals_json_however_it_is_split(self):
+        chance = random.Random(SEED)
+        for document, data in self.lists(chance):
+            reader = streams.ListReader(split(chance, data))
+            items = list(reader)
+            self.assertEqual(reader.fields | {"items": items}, document)
+
+    def test_truncated_list_is_an_error(self):
+        chance = random.Random(SEED)
+        for _, data in self.lists(chance):
+            with self.assertRaises(CommandError):
+                list(streams.ListReader(split(chance, data[: chance.randrange(len(data))])))
+
+    def test_corrupt_list_is_an_error_or_read_as_json_would(self):
+        chance = random.Random(SEED)
+        for _, data in self.lists(chance):
+            data = bytearray(data)
+            data[chance.randrange(len(data))] = chance.choice(b'{}[]",:e1 \xff')
+            try:
+                items = list(streams.ListReader(split(chance, bytes(data))))
+            except CommandError:
+                continue
+            document, _ = json.JSONDecoder().raw_decode(data.decode(errors="replace").strip())
+            self.assertEqual(items, document["items"] or [])
+
+    def test_other_object_is_no_empty_list(self):
+        for data in b'{"metadata": {"resourceVersion": "1"}}', b'{"items": {}}', b"[]", b"<html>":
+            with self.assertRaises(CommandError):
+                list(streams.ListReader([data]))
+
+    def test_events_arrive_without_waiting_for_more(self):
+        chance = random.Random(SEED)
+        for _ in range(ROUNDS):
+            values = [random_value(chance) for _ in range(3)]
+            lines = [json.dumps(value, ensure_ascii=False).encode() + b"\n" for value in values]
+            chunks = iter([*split(chance, b"".join(lines)), b"{"])
+            events = streams.events(chunks)
+            self.assertEqual([next(events) for _ in values], values)
+            self.assertEqual(next(chunks), b"{")
+        with self.assertRaises(CommandError):
+            list(streams.events([b'{"type": "ADDED"']))
+
+    def test_memory_is_bounded(self):
+        with patch.object(streams, "MAX_OBJECT_BYTES", 1000):
+            for parse in streams.events, streams.ListReader:
+                with self.assertRaisesRegex(CommandError, "oversized"):
+                    list(parse([b'{"items": ["', *[b"x" * 100] * 100]))
+
+
+class Credentials(unittest.TestCase):
+    def setUp(self):
+        self.directory = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.server = FakeApiServer()
+        self.addCleanup(self.server.shutdown)
+        self.rotate(TOKEN)
+
+    def rotate(self, token):
+        self.server.token = token
+        (self.directory / "token").write_text(f"{token}\n")
+
+    def config(self, user):
+        return {
+            "current-context": "c",
+            "contexts": [{"name": "c", "context": {"cluster": "c", "user": "u"}}],
+            "clusters": [{"name": "c", "cluster": {"server": self.server.url}}],
+            "users": [{"name": "u", "user": user}],
+        }
+
+    def client(self, config):
+        path = self.directory / "config"
+        path.write_bytes(config if isinstance(config, bytes) else json.dumps(config).encode())
+        return Client(str(path), None)
+
+    def plugin(self, script):
+        return {"exec": {"apiVersion": VERSION, "command": "sh", "args": ["-c", script]}}
+
+    def check_rotation(self, client):
+        self.assertIn("groups", client.call("GET", "/apis"))
+        self.rotate("rotated")
+        self.assertIn("groups", client.call("GET", "/apis"))
+        self.server.token = "revoked"
+        with self.assertRaises(ApiError) as caught:
+            client.call("GET", "/apis")
+        self.assertEqual((caught.exception.status, caught.exception.code), (401, Exit.UNAVAILABLE))
+
+    def test_token_file(self):
+        self.check_rotation(self.client(self.config({"tokenFile": "token"})))
+
+    def test_plugin_runs_only_for_a_new_token(self):
+        status = {"token": "%s", "expirationTimestamp": "2001-01-01T00:00:00Z"}
+        output = json.dumps({"apiVersion": VERSION, "kind": "ExecCredential", "status": status})
+        script = f"echo >>runs; printf '{output}' $(cat token)"
+        self.check_rotation(self.client(self.config(self.plugin(script))))
+        self.assertEqual((self.directory / "runs").read_text(), "\n" * 3)
+
+    def test_failed_plugin_is_not_anonymous(self):
+        for script, pattern in ("echo log in >&2; exit 1", "log in"), (f"echo {TOKEN}", "decode"):
+            with self.assertRaisesRegex(CommandError, pattern) as caught:
+                self.client(self.config(self.plugin(script)))
+            self.assertNotIn(TOKEN, str(caught.exception))
+
+    def test_in_cluster(self):
+        from kubernetes.config import incluster_config as library
+
+        with patch.dict(os.environ, clear=True), self.assertRaisesRegex(CommandError, "not set"):
+            Client("in-cluster", None)
+        address = {"KUBERNETES_SERVICE_HOST": "127.0.0.1", "KUBERNETES_SERVICE_PORT": "1"}
+        self.enterContext(patch.dict(os.environ, address))
+        for name in "SERVICE_TOKEN_FILENAME", "SERVICE_CERT_FILENAME":
+            self.enterContext(patch.object(library, name, str(self.directory / "token")))
+        client = Client("in-cluster", None)
+        self.assertEqual(client.server, "https://127.0.0.1:1")
+        self.rotate("rotated")
+        client.reload(older_than=float("inf"))
+        self.assertEqual(client.configuration.api_key["authorization"].split()[1], "rotated")
+
+    def test_errors_do_not_quote_the_token(self):
+        config = self.config({"token": TOKEN})
+        for broken in (
+            config | {"users": [{"name": "u", "token": TOKEN}]},
+            config | {"clusters": [{"name": "c", "token": TOKEN}]},
+            config | {"clusters": [{"name": "c", "cluster": {}}]},
+            config | {"users": {"name": "u", "token": TOKEN}},
+            self.config({"token": f"{TOKEN}\nx"}),
+            self.config({"token": f"{TOKEN}€"}),
+            self.config({"token": TOKEN, "as": "admin"}),
+            self.config({"tokenFile": "missing"}),
+            f"users: [{{token: {TOKEN}]".encode(),
+            f"token {TOKEN}".encode(),
+            b"\xff" + TOKEN.encode(),
+            b"",
+        ):
+            with self.subTest(broken), self.assertRaises(CommandError) as caught:
+                self.client(broken).call("GET", "/apis")
+            self.assertNotIn(TOKEN, str(caught.exception))
+
+
+class Origins(unittest.TestCase):
+    def test_origin(self):
+        self.assertEqual(prefix_of(b"/eu/prod.1/"), b"/eu/prod.1/")
+        for origin in None, b"/", b"prod", b"/a//b", b"/a\n", b"/a/services", b"/" + b"a" * 200:
+            with self.subTest(origin), self.assertRaises(CommandError):
+                prefix_of(origin)
+
+
+if __name__ == "__main__":
+    unittest.main()
