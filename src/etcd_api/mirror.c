@@ -19,6 +19,13 @@
  */
 #include "etcd_api/mirror.h"
 
+#include "access/genam.h"
+#include "access/relscan.h"
+#include "access/table.h"
+#include "common/compat.h"
+#include "miscadmin.h"
+#include "storage/key_history.h"
+#include "storage/table_writer.h"
 #include "utils/builtins.h"
 #include "utils/snapmgr.h"
 
@@ -37,8 +44,7 @@ typedef struct Search
 {
 	KeyStore   *keys;
 	List	   *fences;			/* KeyTxn whose comparisons must succeed for the write to happen */
-	MemoryContext context;
-	Bytes		record;			/* found by the last seek(); length 0: none */
+	Bytes		record;			/* found by the last seek() */
 } Search;
 
 static Size
@@ -134,25 +140,37 @@ note_if_unfinished(void *arg, const KeyValue *kv)
 	return false;
 }
 
-static bool
-take_record(void *arg, const KeyValue *kv)
-{
-	Search	   *search = (Search *) arg;
-
-	search->record = bytes_copy(kv->key, search->context);
-	return false;
-}
-
-/* Find the first record in a range, without reading its value. */
+/*
+ * Find the first key of a range in the index, whether or not its row is visible.  A checkpoint
+ * changes many times a second, and an old snapshot would make a scan pass all of its versions.
+ */
 static bool
 seek(Search *search, const KeyRange *range)
 {
-	search->record.length = 0;
-	key_store_scan(search->keys, range, 0, false, take_record, search);
-	return search->record.length > 0;
+	Relation	table = table_open_existing(table_oid("keys"), AccessShareLock);
+	Relation	index = index_open(table_primary_key(table), AccessShareLock);
+	ScanKeyData conditions[2];
+	int			n_conditions = key_range_conditions(range, conditions);
+	IndexScanDesc scan = index_beginscan(table, index, SnapshotAny, NULL, n_conditions, 0);
+	bool		found;
+
+	scan->xs_want_itup = true;
+	index_rescan(scan, conditions, n_conditions, NULL, 0);
+	found = index_getnext_tid(scan, ForwardScanDirection) != NULL;
+	if (found)
+	{
+		bool		isnull;
+		Datum		key = index_getattr(scan->xs_itup, 1, scan->xs_itupdesc, &isnull);
+
+		search->record = bytes_copy(bytes_from_datum(key), CurrentMemoryContext);
+	}
+	index_endscan(scan);
+	index_close(index, AccessShareLock);
+	table_close(table, AccessShareLock);
+	return found;
 }
 
-/* Tell whether the record just found forbids writes under its prefix. */
+/* Tell whether the record just found exists, and forbids writes under its prefix. */
 static bool
 record_forbids(const Search *search)
 {
@@ -170,7 +188,7 @@ forbids_key(Search *search, Bytes key)
 {
 	Bytes		longest = record_key(key);
 	KeyRange	range = {
-		{longest.data, RECORDS_LENGTH + 1}, key_successor(longest, search->context)
+		{longest.data, RECORDS_LENGTH + 1}, key_successor(longest, CurrentMemoryContext)
 	};
 
 	while (range.key.length <= longest.length && seek(search, &range))
@@ -201,9 +219,10 @@ forbids_range(Search *search, const KeyRange *range)
 	records.end = key_range_is_open(range) ? all_records.end : record_key(range->end);
 	while (seek(search, &records))
 	{
+		CHECK_FOR_INTERRUPTS();
 		if (record_forbids(search))
 			return true;
-		records.key = key_successor(search->record, search->context);
+		records.key = key_successor(search->record, CurrentMemoryContext);
 	}
 	return false;
 }
@@ -271,8 +290,7 @@ seems_forbidden(Search *search, EtcdCall *call)
 	bool		forbids;
 
 	search->keys = key_store_open(snapshot, 0, 0);
-	call->view->has_no_mirrors = !seek(search, &all_records);
-	forbids = !call->view->has_no_mirrors && forbids_call(search, call);
+	forbids = forbids_call(search, call);
 	key_store_close(search->keys);
 	UnregisterSnapshot(snapshot);
 	return forbids;
@@ -281,10 +299,13 @@ seems_forbidden(Search *search, EtcdCall *call)
 const EtcdError *
 etcd_check_mirrors(EtcdCall *call)
 {
-	Search		search = {.context = CurrentMemoryContext};
+	Search		search = {0};
 
 	Assert(call->command.len > 0);
-	if (call->key_method > KEY_TXN || call->view->has_no_mirrors || !seems_forbidden(&search, call))
+	if (call->key_method > KEY_TXN || call->view->has_no_mirrors)
+		return NULL;
+	call->view->has_no_mirrors = !seek(&search, &all_records);
+	if (call->view->has_no_mirrors || !seems_forbidden(&search, call))
 		return NULL;
 	search.keys = etcd_open_view(call->view, true);
 	return forbids_call(&search, call) ? refusal(prefix_of(search.record)) : NULL;
