@@ -112,9 +112,9 @@ class Etcd:
         login: tuple[str, str] | None = None,
     ) -> None:
         self.url = url
-        self.channel = open_channel(url, (ca, cert, key), MAX_RESPONSE_BYTES)
-        # Unlike a page, a watch response cannot be requested again in smaller parts.
-        self.watch_channel = open_channel(url, (ca, cert, key), -1)
+        self.channel = open_channel(url, (ca, cert, key), -1)
+        # Unlike a watch response, a page can be requested again in smaller parts.
+        self.page_channel = open_channel(url, (ca, cert, key), MAX_RESPONSE_BYTES)
         self.login = login
         # A member without a leader ends our watch instead of leaving it silent.
         self.metadata = {"hasleader": "true"}
@@ -122,7 +122,7 @@ class Etcd:
 
     def close(self) -> None:
         self.channel.close()
-        self.watch_channel.close()
+        self.page_channel.close()
 
     def authenticate(self) -> None:
         if self.login:
@@ -139,9 +139,10 @@ class Etcd:
     def call(self, method: str, timeout: float = 60, /, **fields: object) -> Message:
         request = classes_of(method)[0](**fields)
         can_renew = "token" in self.metadata
+        channel = self.page_channel if "limit" in fields else self.channel
         while True:
             try:
-                return self.invoke(self.channel.unary_unary, method, request, timeout)
+                return self.invoke(channel.unary_unary, method, request, timeout)
             except grpc.RpcError as error:
                 status, text = error.code().name, error.details()
             if not (can_renew and (status == "UNAUTHENTICATED" or "auth store is old" in text)):
@@ -151,7 +152,7 @@ class Etcd:
 
     def watch(self, requests: Iterator[Message]) -> Iterator[Message]:
         try:
-            yield from self.invoke(self.watch_channel.stream_stream, "Watch/Watch", requests, None)
+            yield from self.invoke(self.channel.stream_stream, "Watch/Watch", requests, None)
         except grpc.RpcError as error:
             raise status_error(self.url, error.code().name, error.details()) from None
 
