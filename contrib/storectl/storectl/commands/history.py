@@ -1,25 +1,37 @@
-"""Show how an object changed, field by field.
+"""Show what changed in a namespace, a cluster or one object.
 
+  storectl history -n shop --since 8h
+  storectl history -A --kind rolebinding,secret --since 1d --html changes.html
   storectl history deploy/web -n shop
-  storectl history node/worker-1 --since 10m
+
+Without TYPE/NAME, changes are grouped by owner, the values of Secrets are hidden, and status
+updates and the routine work of controllers are only counted.  With TYPE/NAME, every changed
+field of that object is listed.
 """
 
 import json
 import os
 import sys
 from argparse import ArgumentParser, Namespace
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
+from datetime import datetime
 from itertools import groupby
 from operator import itemgetter
+from pathlib import Path
+
+from psycopg2.extensions import AsIs
 
 from storectl import arguments
 from storectl.database import Row, Session, connect
 from storectl.errors import CommandError, Exit
-from storectl.output import print_document, print_line, progress
-from storectl.timeline import TIME_HELP, Target, add_target, resolve_target, resolve_time
+from storectl.history import coverage, page, report, text
+from storectl.history.query import Query, Selection, bind
+from storectl.history.text import BOLD, GREEN, PLAIN, RED
+from storectl.output import print_document, print_json, print_line, progress, warn
+from storectl.timeline import TIME_HELP, HistoryCatalog, Target, resolve_target, resolve_time
 from storectl.visibility import Visibility
 
-PLAIN, BOLD, RED, GREEN = 0, 1, 31, 32
+DEFAULT_LIMIT = 100_000
 
 # Values are fetched as text, to keep all digits and to tell a JSON null from a missing field.
 CHANGES = """
@@ -27,7 +39,7 @@ CHANGES = """
         jsonb_pretty(old_value) AS old, jsonb_pretty(new_value) AS new,
         (to_jsonb(c) - ARRAY[CASE WHEN old_value IS NULL THEN 'old_value' END,
             CASE WHEN new_value IS NULL THEN 'new_value' END])::text AS json
-    FROM unnest(%s) AS k, store.changes(coalesce(%s, store.history_start(k)), %s, k, %s, %s, %s) c
+    FROM unnest(%s) AS k, store.changes(coalesce(%s, %s), %s, k, %s, %s, %s) AS c
     WHERE api_group = %s ORDER BY resource_version, ordinal, type = 'ADDED', path COLLATE "C"
 """
 
@@ -40,14 +52,29 @@ VISIBLE = """
     SELECT true FROM {table} WHERE {origin} = coalesce(%s, {origin})
         AND (api_group, kind, coalesce(namespace, ''), name) = (%s, %s, %s, %s) LIMIT 1
 """
+# Python has fewer years than PostgreSQL.
+PERIOD = """
+    SELECT CASE WHEN since BETWEEN 'epoch' AND until THEN since END AS since, until,
+        since > until AS is_reversed
+    FROM CAST(%s AS timestamptz) AS since, greatest(least(%s, now()), 'epoch') AS until
+"""
 
 
 def configure(parser: ArgumentParser) -> None:
-    add_target(parser)
     add = parser.add_argument
+    add("target", metavar="TYPE/NAME", nargs="?")
+    add("-n", "--namespace", default="default", help='(default: "default")')
+    add("-A", "--all-namespaces", action="store_true", help="also cluster-scoped objects")
+    add("--origin", help='the etcd prefix of an API server or a mirror, or "sql"')
+    add("--kind", action="append", metavar="TYPE,...", help="only objects of these types")
+    add("-l", "--selector", help="only objects with these labels before or after a change")
     add("--since", metavar="TIME", help=f"{TIME_HELP} (default: all retained history)")
     add("--until", metavar="TIME", help="(default: now)")
-    add("--full", action="store_true", help="print added and deleted objects")
+    add("--all", action="store_true", help="also show status updates and routine writes")
+    add("--full", action="store_true", help="print added and deleted objects, and long changes")
+    add("--html", type=Path, metavar="FILE", help="write an interactive timeline to this file")
+    limit = "read only the newest N writes (default: %(default)s)"
+    add("--limit", type=int, default=DEFAULT_LIMIT, metavar="N", help=limit)
     add("--color", choices=("auto", "always", "never"), default="auto")
     arguments.define(parser, run)
 
@@ -63,9 +90,9 @@ def lines(changes: list[Row], *, full: bool) -> Iterator[tuple[int, str]]:
             elif event == "MODIFIED":
                 yield PLAIN, f"  unreadable: {json.loads(field['new'])['unreadable']}"
             if field["path"] or full:
-                for style, sign, text in (RED, "-", field["old"]), (GREEN, "+", field["new"]):
-                    if text is not None:
-                        yield from ((style, f"    {sign} {line}") for line in text.split("\n"))
+                for style, sign, value in (RED, "-", field["old"]), (GREEN, "+", field["new"]):
+                    if value is not None:
+                        yield from ((style, f"    {sign} {line}") for line in value.split("\n"))
 
 
 def has_keys(session: Session, kind: str) -> bool:
@@ -86,16 +113,26 @@ def is_visible(session: Session, target: Target, origin: str | None) -> bool:
     )
 
 
-def run(options: Namespace) -> Exit:
-    session = connect(options)
+def print_styled(options: Namespace, styled: Iterable[tuple[int, str]]) -> None:
+    color = options.color == "always" or (
+        options.color == "auto" and sys.stdout.isatty() and not os.environ.get("NO_COLOR")
+    )
+    for style, line in styled:
+        print_line(line, style if color else PLAIN)
+
+
+def show_fields(session: Session, options: Namespace) -> None:
     target = resolve_target(session, options)
     visibility = Visibility(session, target.scope(options.origin))
     period = [resolve_time(session, text) for text in (options.since, options.until)]
     # The plural has its own retention, which matters only if the kind is stored encrypted.
     kinds = [k for k in target.stored_kinds if k == target.kind.name or has_keys(session, k)]
+    start = AsIs("store.history_start(k)")
+    if coverage.has_origin_rules(session):
+        start = bind(session, "store.history_start(k, %(origin)s)", origin=options.origin)
     changes = session.rows(
         CHANGES,
-        *(kinds, *period, target.namespace, target.name),
+        *(kinds, period[0], start, period[1], target.namespace, target.name),
         *(options.origin, target.kind.group),
     )
     if not changes:
@@ -105,13 +142,75 @@ def run(options: Namespace) -> Exit:
         raise CommandError(f"found no state of {target} that this role can read")
     if options.json:
         print_document("[" + ",\n ".join(change["json"] for change in changes) + "]\n")
-        return Exit.OK
+        return
     if not changes:
-        since = period[0] or session.value("SELECT store.history_start(%s)", target.kind.name)
+        since = period[0] or session.value("SELECT %s FROM text(%s) AS k", start, target.kind.name)
         progress(f"No changes found for {target} since {since}.")
-    color = options.color == "always" or (
-        options.color == "auto" and sys.stdout.isatty() and not os.environ.get("NO_COLOR")
+    print_styled(options, lines(changes, full=options.full))
+
+
+def select(session: Session, options: Namespace) -> tuple[str, list[Selection]]:
+    """Return a title, and the objects that the options ask for."""
+    if options.target:
+        one = resolve_target(session, options)
+        return str(one), [Selection(one.namespace, one.kind.group, one.stored_kinds, one.name)]
+    catalog = HistoryCatalog(session)
+    namespace = None if options.all_namespaces else options.namespace
+    title = "All namespaces" if namespace is None else f"Namespace {namespace}"
+    if namespace == "":
+        title = "Cluster-scoped objects"
+    if not options.kind:
+        itself = [Selection("", "", ["Namespace"], namespace)] if namespace else []
+        return title, [Selection(namespace), *itself]
+    kinds = [catalog.resolve(name) for names in options.kind for name in names.split(",")]
+    labels = ", ".join(kind.name for kind in kinds)
+    return f"{title}: {labels}" if any(kind.namespaced for kind in kinds) else labels, [
+        Selection(namespace if k.namespaced else "", k.group, Target(k, "", "").stored_kinds)
+        for k in kinds
+    ]
+
+
+def period(session: Session, options: Namespace) -> tuple[datetime | None, datetime]:
+    since, until = (resolve_time(session, time) for time in (options.since, options.until))
+    (row,) = session.rows(PERIOD, since, until)
+    if row["is_reversed"]:
+        raise CommandError("--since is later than --until, or in the future", code=Exit.USAGE)
+    return row["since"], row["until"]
+
+
+def show_timeline(session: Session, options: Namespace) -> None:
+    # A write has the time of its submission, so fix the period before select() waits for it.
+    since, until = period(session, options)
+    title, selections = select(session, options)
+    if options.selector:
+        session.rows("SELECT store.matches(NULL, %s)", options.selector)  # check its syntax
+        title += f", labels {options.selector}"
+    if options.origin:
+        title += f", origin {options.origin}"
+    query = Query(
+        *(title, selections, options.origin, options.selector),
+        *(since, until, options.limit, options.all),
     )
-    for style, line in lines(changes, full=options.full):
-        print_line(line, style if color else PLAIN)
+    result = report.build(session, query)
+    if options.html:
+        page.write(result, options.html)
+    if options.json:
+        print_json(text.document(result))
+    elif options.html:
+        print_line(f"Wrote {options.html}. {result.summary}")
+    else:
+        print_styled(options, text.lines(result, full=options.full))
+    for warning in result.warnings:
+        warn(warning)
+
+
+def run(options: Namespace) -> Exit:
+    if options.target and (options.all_namespaces or options.kind or options.selector):
+        raise CommandError("TYPE/NAME cannot be used with -A, --kind or -l", code=Exit.USAGE)
+    if not 0 < options.limit < 2**63:
+        raise CommandError("--limit is out of range", code=Exit.USAGE)
+    if options.html:
+        page.check_path(options.html)
+    is_timeline = options.target is None or options.html
+    (show_timeline if is_timeline else show_fields)(connect(options), options)
     return Exit.OK

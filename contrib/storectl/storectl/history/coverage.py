@@ -1,0 +1,157 @@
+"""Finds the parts of a query that the history cannot answer."""
+
+from collections import defaultdict
+from collections.abc import Iterator
+from dataclasses import dataclass
+from datetime import datetime
+
+from storectl.database import Session
+from storectl.history.query import Query, bind
+from storectl.visibility import Access, Scope, Visibility
+
+MAX_NAMED = 8  # kinds, or gaps, in a warning
+
+PRESENT = """
+    SELECT DISTINCT {origin} AS origin, api_group, kind FROM store.{table}
+    WHERE %s AND kind IS NOT NULL AND {origin} = coalesce(%s, {origin})
+"""
+# A history that was never compacted starts at revision 0, and lacks nothing.
+START = """
+    SELECT start FROM store.history_start(%(kind)s{origin}) AS start
+    WHERE store.revision_at(start, %(kind)s{origin}) > 0
+"""
+EXCEPTED = """
+    SELECT DISTINCT jsonb_array_elements_text(nullif(to_jsonb(r) -> 'except_kinds', 'null')) AS kind
+    FROM store.retention AS r
+"""
+GAPS = """
+    SELECT prefix, reason, since, until, lower(revisions) AS first, upper(revisions) AS following
+    FROM store.mirror_gaps
+    WHERE (since > %s) IS NOT TRUE AND (until < %s) IS NOT TRUE ORDER BY revisions DESC
+"""
+
+
+def timestamp(at: datetime) -> str:
+    return at.isoformat(" ", "seconds")
+
+
+def overlaps(prefix: str, origin: str) -> bool:
+    return f"{origin}/".startswith(prefix) or prefix.startswith(f"{origin}/")
+
+
+@dataclass(frozen=True)
+class Gap:
+    prefix: str
+    reason: str
+    since: datetime | None
+    until: datetime | None
+    first: int | None
+    following: int | None  # the first revision after it
+
+    def contains(self, origin: str, revision: int) -> bool:
+        inside = (self.first or 0) <= revision < (self.following or revision + 1)
+        return inside and overlaps(self.prefix, origin)
+
+    def __str__(self) -> str:
+        since = timestamp(self.since) if self.since else "the beginning"
+        until = timestamp(self.until) if self.until else "now"
+        return (
+            f'mirror "{self.prefix}" has a gap ({self.reason}):'
+            f" changes from {since} to {until} can be missing or misdated"
+        )
+
+
+def mirror_gaps(session: Session, query: Query) -> list[Gap]:
+    """Return those that overlap the period, newest first."""
+    if not query.reads_keys(session):
+        return []
+    gaps = (Gap(**row) for row in session.rows(GAPS, query.until, query.since))
+    return [gap for gap in gaps if query.origin is None or overlaps(gap.prefix, query.origin)]
+
+
+def has_mirror(session: Session, origins: set[str]) -> bool:
+    """Readers cannot see store.mirrors, but each mirror has a gap for its initial copy."""
+    if not origins - {"sql"}:
+        return False
+    rows = session.rows("SELECT DISTINCT prefix FROM store.mirror_gaps")
+    return any(overlaps(row["prefix"], origin) for row in rows for origin in origins)
+
+
+def gap_warnings(gaps: list[Gap]) -> Iterator[str]:
+    yield from map(str, gaps[:MAX_NAMED])
+    if len(gaps) > MAX_NAMED:
+        yield f"mirrors have {len(gaps) - MAX_NAMED} earlier gaps; see store.mirror_gaps"
+
+
+def grant_warnings(session: Session, query: Query) -> list[str]:
+    """Raise an error if the role can read nothing of what it asks for."""
+    scopes = []
+    for each in query.selections:
+        for kind in each.kinds[:1] if each.kinds else (None, "Secret"):
+            group = "" if kind == "Secret" and not each.kinds else each.group
+            scopes.append(Visibility(session, Scope(kind, each.namespace, group, query.origin)))
+    if all(scope.access is Access.NONE for scope in scopes):
+        raise scopes[0].denial()
+    return [caveat for scope in scopes if (caveat := scope.caveat())]
+
+
+def known_kinds(session: Session, query: Query) -> set[tuple[str, str]]:
+    """Return the origins and kinds of the selected objects, current or past."""
+    tables = {
+        "'sql'": ("resources", "state_history") if query.reads_sql(session) else (),
+        "origin": ("keys", "key_history") if query.reads_keys(session) else (),
+    }
+    return {
+        (row["origin"], row["kind"])
+        for origin, names in tables.items()
+        for table in names
+        for row in session.rows(
+            PRESENT.format(origin=origin, table=table), query.objects(session), query.origin
+        )
+        if (row["api_group"], row["kind"]) not in query.skipped_kinds
+    }
+
+
+def has_origin_rules(session: Session) -> bool:
+    """Before version 0.3, the history functions have no argument for the origin."""
+    return bool(session.value("SELECT to_regprocedure('store.history_start(text, text)')"))
+
+
+class Retention:
+    """Since when the selected objects have a history.  None stands for any other kind or origin."""
+
+    def __init__(self, session: Session, query: Query, known: set[tuple[str, str]]) -> None:
+        origins = {query.origin, *(origin for origin, _ in known)}
+        named = [each.kinds[0] if each.kinds else None for each in query.selections]
+        if None in named:
+            # All objects of a kind that a rule leaves out can be gone without a trace.
+            skipped = [kind for _, kind in query.skipped_kinds]
+            named += [row["kind"] for row in session.rows(EXCEPTED) if row["kind"] not in skipped]
+        scopes = {*known, *((origin, kind) for origin in origins for kind in named)}
+        statement = START.format(origin=", %(origin)s" * has_origin_rules(session))
+        self.missing_before: dict[tuple[str | None, str | None], datetime | None] = {}
+        for origin, kind in scopes:
+            start = session.value(str(bind(session, statement, kind=kind, origin=origin)))
+            is_late = start and (query.since is None or start > query.since)
+            self.missing_before[origin, kind] = start if is_late else None
+
+    def warning(self) -> str | None:
+        starts = self.missing_before
+        if not any(starts.values()):
+            return None
+        if len(set(starts.values())) == 1:
+            start = max(filter(None, starts.values()))
+            return f"changes before {timestamp(start)} are missing: no earlier history is retained"
+        kinds = defaultdict(list)
+        for (origin, kind), since in starts.items():
+            if kind is None or (origin, None) not in starts or starts[origin, None] != since:
+                kinds[since, origin].append(kind or "all other kinds")
+        lines = []
+        for (since, origin), names in kinds.items():
+            more = f" and {len(names) - MAX_NAMED} more" if len(names) > MAX_NAMED else ""
+            listed = ", ".join(sorted(names)[:MAX_NAMED]) + more
+            period = f"only since {timestamp(since)}" if since else "for the whole period"
+            place = f'origin "{origin}"' if origin else "other origins"
+            lines.append((origin is None, f"{place}: {listed}: {period}"))
+        heading = "some changes are missing, because the history is retained as follows"
+        return "\n".join([heading, *(line for _, line in sorted(lines))])

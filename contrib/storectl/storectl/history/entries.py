@@ -1,0 +1,203 @@
+"""Turns writes into the entries of a timeline, and counts those that it hides."""
+
+from collections import Counter, deque
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from enum import Enum
+
+from storectl.history import diff, noise
+from storectl.history.coverage import Gap
+from storectl.history.diff import Difference, Object
+from storectl.history.query import CHATTER_KINDS, Query
+from storectl.history.writes import Identity, Write, field
+
+MAX_ENTRIES, MAX_CHARACTERS = 10_000, 20_000_000
+MAX_LINES, MAX_COLUMNS = 1000, 2000  # of one entry
+# A deletion that takes longer than this gets separate entries for its start and its end.
+PROMPT_DELETION = timedelta(minutes=1)
+
+Owners = dict[Identity, Identity | None]
+
+
+class Noise(str, Enum):
+    STATUS = "status"
+    CONTROLLER = "controller"
+    EVENTS = "events"
+    COPY = "copy"
+
+
+@dataclass
+class Entry:
+    at: datetime
+    revision: int
+    identity: Identity
+    owner: Identity | None
+    action: str  # added, modified, terminating or deleted
+    managers: list[str]
+    notes: list[str]
+    lines: list[str]
+    paths: int  # a hash of the changed fields, to recognize repetitions
+    noise: Noise | None
+
+    @property
+    def size(self) -> int:
+        return sum(len(line) + 60 for line in (*self.lines, *self.notes, *self.managers))
+
+
+def owner_identity(child: Identity, reference: Object | None) -> Identity | None:
+    if not (reference and reference.get("kind") and reference.get("name")):
+        return None
+    group = str(reference.get("apiVersion", "")).rpartition("/")[0]
+    kind, name = (str(reference[part])[:300] for part in ("kind", "name"))
+    return child._replace(group=group[:300], kind=kind, name=name)
+
+
+def clip(lines: Iterable[str], max_lines: int, max_columns: int, advice: str = "") -> list[str]:
+    result: list[str] = []
+    omitted = 0
+    for line in lines:
+        if len(result) == max_lines:
+            omitted += 1
+        elif (excess := len(line) - max_columns) > 0:
+            result.append(f"{line[:max_columns]} ... {excess} more characters{advice}")
+        else:
+            result.append(line)
+    return result + ([f"  ... {omitted} more lines{advice}"] if omitted else [])
+
+
+def body(state: Object, mark: str) -> Iterator[str]:
+    """Describe an added or deleted object, without what identifies it."""
+    fields = {k: v for k, v in state.items() if k not in ("apiVersion", "kind", "unreadable")}
+    metadata = fields.pop("metadata", None)
+    fields |= {name: field(metadata, name) or {} for name in ("labels", "annotations")}
+    for name, value in fields.items():
+        if value != {}:
+            yield from (f"{mark} {line}" for line in diff.block(f"{diff.member('', name)}:", value))
+
+
+class Collector:
+    """Keeps the newest entries, up to MAX_ENTRIES and MAX_CHARACTERS."""
+
+    def __init__(self, query: Query, gaps: list[Gap]) -> None:
+        self.query = query
+        self.gaps = gaps
+        self.causes = noise.Causes()
+        self.entries: deque[Entry] = deque()
+        self.size = 0
+        self.hidden: Counter[Noise] = Counter()
+        self.newest_dropped: datetime | None = None
+        self.owners: Owners = {}
+        self.terminating: dict[Identity, Entry] = {}
+
+    def collect(self, writes: Iterable[Write]) -> None:
+        for write in self.causes.watch(writes):
+            if write.state and write.identity.kind != "Pod":
+                self.owners[write.identity] = owner_identity(write.identity, write.owner)
+            if not write.is_selected:
+                continue
+            if write.is_status and not self.query.shows_noise:
+                self.hidden[Noise.STATUS] += 1
+            else:
+                self.add(write)
+
+    def comparable(self, write: Write, state: Object | None) -> Object:
+        result = diff.comparable(state, is_secret=write.identity.kind == "Secret")
+        if not self.query.shows_noise:
+            result.pop("status", None)
+        return result
+
+    def classify(self, write: Write, changed: list[Difference], gap: Gap | None) -> Noise | None:
+        if write.type == "ADDED" and gap and gap.reason == "initial copy":
+            return Noise.COPY
+        if unreadable(write) and write.type == "MODIFIED":
+            return None
+        outside_status = [each for each in changed if not is_status(each)]
+        if write.type == "MODIFIED" and not outside_status:
+            return Noise.STATUS
+        if self.completes_deletion(write):
+            return Noise.CONTROLLER
+        if self.query.names_kinds:
+            return None
+        if write.identity[1:3] in CHATTER_KINDS:
+            return Noise.EVENTS
+        return Noise.CONTROLLER if self.causes.is_routine(write, outside_status) else None
+
+    def completes_deletion(self, write: Write) -> bool:
+        """Merge the end of a prompt deletion into the entry of its start."""
+        start = self.terminating.pop(write.identity, None) if write.type == "DELETED" else None
+        if start is None or write.at - start.at > PROMPT_DELETION:
+            return False
+        if not self.query.shows_noise:
+            start.action = "deleted"
+        return True
+
+    def add(self, write: Write) -> None:
+        old, new = self.comparable(write, write.before), self.comparable(write, write.after)
+        differences = list(diff.compare(old, new)) if write.before and write.after else []
+        origin = write.identity.origin
+        gap = next((each for each in self.gaps if each.contains(origin, write.revision)), None)
+        reason = self.classify(write, differences, gap)
+        if reason and not self.query.shows_noise:
+            self.hidden[reason] += 1
+            return
+
+        action = write.type.lower()
+        if write.type == "ADDED":
+            lines = body(new, "+")
+        elif write.type == "DELETED" or write.begins_deletion:
+            action = "deleted" if write.type == "DELETED" else "terminating"
+            lines = body(old, "-")
+        else:
+            if not (self.query.shows_noise or noise.is_by_hand(write)):
+                unusual = [each for each in differences if not noise.is_routine(write, each)]
+                differences = unusual or differences
+            lines = (line for each in differences for line in diff.render(each))
+        self.keep(
+            Entry(
+                *(write.at, write.revision, write.identity),
+                *(owner_identity(write.identity, write.owner), action, noise.managers(write)),
+                notes=list(self.notes(write, reason, gap)),
+                lines=clip(lines, MAX_LINES, MAX_COLUMNS),
+                paths=hash(tuple(each.path for each in differences)),
+                noise=reason,
+            )
+        )
+
+    def notes(self, write: Write, reason: Noise | None, gap: Gap | None) -> Iterator[str]:
+        if problem := unreadable(write):
+            yield f"unreadable: {problem}"
+        if write.begins_deletion and (cause := noise.disruption(write)):
+            yield cause
+        elif write.begins_deletion and noise.is_child(write):
+            if not (reason or self.query.names_kinds):
+                yield "not part of a rollout or scale-down"
+        if gap:
+            yield f"time uncertain: {gap.reason}"
+
+    def keep(self, entry: Entry) -> None:
+        self.entries.append(entry)
+        self.size += entry.size
+        if entry.action == "terminating":
+            self.terminating[entry.identity] = entry
+        while len(self.entries) > MAX_ENTRIES or self.size > MAX_CHARACTERS:
+            dropped = self.entries.popleft()
+            self.size -= dropped.size
+            self.newest_dropped = dropped.at
+            if self.terminating.get(dropped.identity) is dropped:
+                del self.terminating[dropped.identity]
+
+
+def is_status(difference: Difference) -> bool:
+    return f"{difference.path}.".startswith(("status.", "status["))
+
+
+def unreadable(write: Write) -> str | None:
+    """Explain why the differences of a write are unknown, or only partly known."""
+    states = {"ADDED": [write.after], "DELETED": [write.before]}.get(write.type)
+    for state in states or (write.after, write.before):
+        if state is None:
+            return "hidden by a grant, stored as another kind, or too complex"
+        if write.identity.origin != "sql" and "unreadable" in state:
+            return str(state["unreadable"])[:200]
+    return None
