@@ -92,8 +92,15 @@ class Faults(MirrorCase):
         self.assertEqual(self.gaps(), before, "a right copy is not reported as different")
 
     def fault_changed_value(self):
+        """The gap must reach back past the checkpoints that were written in good faith."""
+        self.restart(3600)
+        self.is_right()
         key = self.random.choice(sorted(self.copy()))
-        self.is_repaired(self.tamper(self.writer, put(key, value=b"tampered")))
+        revision = self.tamper(self.writer, put(key, value=b"tampered"))
+        self.source.write(key + b"~", value := self.random.randbytes(8))
+        until(lambda: self.copy().get(key + b"~") == value, "a later change arrives")
+        self.restart(0.2)
+        self.is_repaired(revision)
 
     def fault_missing_key(self):
         self.is_repaired(self.tamper(self.writer, delete(self.random.choice(sorted(self.copy())))))
