@@ -126,8 +126,11 @@ def cpu_seconds(process: Process) -> float:
     return (int(fields[13]) + int(fields[14])) / os.sysconf("SC_CLK_TCK")
 
 
-def measure_lag(cluster: Cluster, mirror: Process) -> float:
-    """Sample the age of the oldest acknowledged write that SQL cannot see yet."""
+def measure_lag(cluster: Cluster, mirror: Process) -> tuple[float, float]:
+    """Sample the age of the oldest acknowledged write that SQL cannot see yet.
+
+    Return the highest age, and the rate of changes.
+    """
     sent: list[tuple[int, float]] = []
     start, cpu, since = time.time(), cpu_seconds(mirror), sql("SELECT now()")
 
@@ -157,8 +160,7 @@ def measure_lag(cluster: Cluster, mirror: Process) -> float:
     query = "SELECT count(*) FROM store.key_events WHERE kind = 'Pod' AND at > %s"
     assert sql(query, since) == len(sent), "the history lacks versions"
     print(f"all {len(sent)} versions are in the history")
-    assert len(sent) / seconds > 0.95 * RATE, "the machine cannot generate the load"
-    return max(lags)
+    return max(lags), len(sent) / seconds
 
 
 def main() -> None:
@@ -175,16 +177,17 @@ def main() -> None:
 
     run(f"etcdctl --endpoints {ETCD} snapshot save snapshot")
     os.sync()
-    lag = measure_lag(cluster, mirror)
+    lag, rate = measure_lag(cluster, mirror)
     check_equal(cluster, "after the changes")
+    assert "warning" not in (log := Path("storectl.log").read_text()), log
     cluster.restore()
     check_equal(cluster, "after etcd was restored from a snapshot")
 
     peak = re.findall(r"VmHWM:\s*(\d+)", Path(f"/proc/{mirror.child.pid}/status").read_text())
     megabytes = int(peak[0]) * 1024 / 1e6
     print(f"peak resident memory of the mirror: {megabytes:.0f} MB")
-    if lag >= MAX_LAG_SECONDS or megabytes >= MAX_MEGABYTES:
-        sys.exit(f"the goal is under {MAX_LAG_SECONDS} s and {MAX_MEGABYTES} MB")
+    if lag >= MAX_LAG_SECONDS or megabytes >= MAX_MEGABYTES or rate < 0.95 * RATE:
+        sys.exit(f"missed the goal: {MAX_LAG_SECONDS} s and {MAX_MEGABYTES} MB at {RATE} changes/s")
 
 
 if __name__ == "__main__":

@@ -131,6 +131,12 @@ class Credentials(unittest.TestCase):
     def test_token_file(self):
         self.check_rotation(self.client(self.config({"tokenFile": "token"})))
 
+    def test_response_may_take_longer_than_a_connection(self):
+        client = self.client(self.config({"token": TOKEN}))
+        response = client.open("GET", "/apis", read_seconds=3600)
+        self.assertEqual(response.connection.sock.gettimeout(), 3600)
+        client.read(response)
+
     def test_plugin_runs_only_for_a_new_token(self):
         status = {"token": "%s", "expirationTimestamp": "2001-01-01T00:00:00Z"}
         output = json.dumps({"apiVersion": VERSION, "kind": "ExecCredential", "status": status})

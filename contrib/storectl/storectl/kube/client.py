@@ -129,7 +129,8 @@ class Client:
 
         target = f"{path}?{urlencode(query)}" if query else path
         headers = {"Accept": accept, "User-Agent": f"storectl/{VERSION}"}
-        options: dict[str, object] = {"timeout": Timeout(CONNECT_SECONDS, read=read_seconds)}
+        timeout = Timeout(connect=CONNECT_SECONDS, read=read_seconds)
+        options: dict[str, object] = {"timeout": timeout}
         if body is not None:
             headers["Content-Type"] = content_type
             options["body"] = json.dumps(body).encode()

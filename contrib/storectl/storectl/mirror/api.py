@@ -39,8 +39,6 @@ def add_arguments(parser: ArgumentParser) -> None:
     ):
         add(flag, metavar="PLURAL[.GROUP],...", type=names, action="extend", default=[], help=text)
     add("--secret-values", action="store_true", help="store the values of Secrets, unencrypted")
-    if parser.get_default("compare_interval") is None:
-        add("--compare-interval", metavar="SECONDS", type=float, default=60)
 
 
 def prefix_of(origin: bytes | None) -> bytes:

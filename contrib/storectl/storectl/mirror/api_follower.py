@@ -20,18 +20,18 @@ from storectl.kube.client import Client
 from storectl.mirror.api_kinds import DEFINING, Kinds, is_wanted
 from storectl.mirror.api_reader import Reader
 from storectl.mirror.api_source import OtherCluster, Source, identify
-from storectl.mirror.api_target import UNVERIFIED, ApiTarget, Change, Gap, Item, Removal
+from storectl.mirror.api_target import ApiTarget, Change, Gap, Item, Removal
 from storectl.mirror.follower import (
+    API_SOURCE,
     DELAY_SECONDS,
     HEARTBEAT_SECONDS,
     REPORT_SECONDS,
     RETRY_SECONDS,
     is_transient,
 )
-from storectl.mirror.target import Conflict
+from storectl.mirror.target import UNVERIFIED, Conflict
 from storectl.output import print_line, progress, warn
 
-SOURCE_PREFIX = "kubernetes-api"  # in the checkpoint, in place of an etcd prefix
 BATCH_SECONDS = 0.1
 # The API server accepts 10,000 levels of nesting.  Such an object must not stop its kind.
 RECURSION_LIMIT = 10_200
@@ -62,7 +62,7 @@ class ApiFollower:
     def check_resumption(self) -> None:
         """Without --relist, refuse what would overwrite or delete the copy."""
         state = self.target.state
-        if state.source_prefix != SOURCE_PREFIX:
+        if state.source_prefix != API_SOURCE:
             message = f"{shown(self.prefix)} is a mirror of an etcd"
             raise CommandError(message, "Choose another --origin, or --remove that mirror.")
         if self.options.relist:
@@ -84,7 +84,7 @@ class ApiFollower:
             self.check_destination()
             target.open_gap("initial copy")
         state = target.state
-        state.owner, state.source_prefix = self.owner, SOURCE_PREFIX
+        state.owner, state.source_prefix = self.owner, API_SOURCE
         for position in target.positions().values():
             if not is_wanted(position.resource, self.options):
                 target.remove_kind(Removal(position.resource, Gap("removed kind")))

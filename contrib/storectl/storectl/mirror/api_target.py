@@ -16,12 +16,10 @@ from storectl.kube.client import Object
 from storectl.kube.discovery import Resource
 from storectl.mirror.api_objects import HEAD_BYTES, Entry, directory, stamp_of
 from storectl.mirror.api_source import Stopped
-from storectl.mirror.target import Target, size_of
+from storectl.mirror.target import UNVERIFIED, Target, size_of
 
 QUEUE_BYTES = 4_000_000
 RESERVED_BYTES = 12_000  # of a request, for the object's key, its kind's record and checkpoints
-# The only gap that leaves no record, because nothing was found missing.
-UNVERIFIED = "unverified"
 
 
 class Moment(NamedTuple):
@@ -145,9 +143,7 @@ class ApiTarget(Target):
     def note_gap(self, gap: Gap) -> None:
         """The first reason stays, unless a later one says more."""
         state = self.state
-        if state.gap == UNVERIFIED:
-            state.gap = gap.reason
-        elif gap.reason != UNVERIFIED or not state.gap:
+        if gap.reason != UNVERIFIED or not state.gap:
             self.open_gap(gap.reason)
         if gap.since:
             state.gap_revision = min(state.gap_revision, gap.since.revision)
@@ -161,9 +157,9 @@ class ApiTarget(Target):
         self.state.revision = self.state.revision or 1
 
     def end_gap(self) -> None:
-        if self.state.gap not in ("", UNVERIFIED):
+        if self.state.gap:
             self.close_gap()
-        self.state.gap, self.state.gap_revision, self.state.gap_since = "", 0, 0
+        self.state.gap_revision = 0
 
     def remove_kind(self, removal: Removal) -> None:
         path = directory(removal.resource)
