@@ -50,6 +50,22 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: store.initial_cluster is out of date"
           description: "storectl status prints the command that repairs it."
+      - alert: StoreMirrorStalled
+        expr: min by (job, prefix) (store_mirror_stalled) == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "the mirror of {{ $labels.prefix }} is stalled, so changes are not recorded"
+          description: "Check its storectl mirror process and its source; see store.mirrors."
+      - alert: StoreRetentionNotMet
+        expr: max by (job) (store_retention_unmet) == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "history is deleted earlier than a retention rule asks"
+          description: "store.retention names the rule and origins; raise its max_size."
       - alert: StoreNoLeader
         expr: sum(store_raft_is_leader) == 0
         for: 30s

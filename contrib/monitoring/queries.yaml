@@ -31,6 +31,32 @@ store_members:
         usage: "GAUGE"
         description: "1: store.initial_cluster lacks a member, or differs between members"
 
+store_mirror:
+  query: >-
+    SELECT prefix, coalesce(state = 'stalled', true)::int AS stalled,
+    coalesce(extract(epoch FROM lag), 'NaN')::float8 AS lag_seconds, gaps FROM store.mirrors
+    WHERE state IS DISTINCT FROM 'finished'
+  metrics:
+    - prefix:
+        usage: "LABEL"
+        description: "prefix of the mirrored keys"
+    - stalled:
+        usage: "GAUGE"
+        description: "1: the mirror has made no progress for 15 s, or its checkpoint is malformed"
+    - lag_seconds:
+        usage: "GAUGE"
+        description: "how far the copy is behind the source; NaN during the first copy"
+    - gaps:
+        usage: "GAUGE"
+        description: "recorded gaps after the initial copy"
+
+store_retention:
+  query: "SELECT (message ~ 'retention is not met')::int AS unmet FROM store.health()"
+  metrics:
+    - unmet:
+        usage: "GAUGE"
+        description: "1: a rule's size limit has deleted history that is within its duration"
+
 store_raft:
   query: >-
     SELECT is_leader::int AS is_leader, term, first_index, last_index, commit_index,

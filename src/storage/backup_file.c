@@ -12,6 +12,7 @@
 #include "access/table.h"
 #include "catalog/pg_type.h"
 #include "common/cryptohash.h"
+#include "common/release.h"
 #include "common/sha2.h"
 #include "executor/spi.h"
 #include "ipc/request.h"
@@ -22,6 +23,7 @@
 #include "storage/cluster_data.h"
 #include "storage/fd.h"
 #include "storage/key_identity.h"
+#include "storage/retention_ledger.h"
 #include "storage/segment_ring.h"
 #include "storage/table_writer.h"
 #include "utils/builtins.h"
@@ -110,7 +112,8 @@ precedes(EventPosition a, EventPosition b)
 static bool
 has_words(const char *section)
 {
-	return strncmp(section, "history.", strlen("history.")) == 0;
+	return strncmp(section, "history.", strlen("history.")) == 0 &&
+		strcmp(section, LEDGER_SECTION) != 0;
 }
 
 /* Convert such a value to big-endian, or back. */
@@ -580,6 +583,11 @@ check_cluster_data(BackupReader *reader, int table, Datum *values)
 	if (table == BACKUP_HISTORY_DATA)
 	{
 		require(reader, cluster_data_is_history(section), "A record is not part of the history.");
+		if (strcmp(section, LEDGER_SECTION) == 0 && release_installed() < RELEASE_0_3)
+			ereport(ERROR,
+					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+					 errmsg("the retained history in this snapshot requires version 0.3 of the extension"),
+					 errhint("Run ALTER EXTENSION store UPDATE first.")));
 		if (has_words(section))
 			values[CLUSTER_DATA_VALUE] = swap_words(values[CLUSTER_DATA_VALUE]);
 		return true;

@@ -136,10 +136,6 @@ history_jump_add(uint64 base, const KeptHistory *kept)
 	bool		keeps_all = keeps_any && history_jump_limitation() == NULL;
 
 	Assert(kept->start.floor <= kept->last && kept->last < base);
-	if (keeps_any && !keeps_all && ledgers_exist())
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("the retained history requires version 0.3 of extension \"store\"")));
 	cluster_data_forget_cluster(keeps_any);
 	if (keeps_any)
 		jump.before = *kept;

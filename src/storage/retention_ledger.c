@@ -15,9 +15,6 @@
 #include "storage/cluster_data.h"
 #include "utils/snapmgr.h"
 
-/* A record is named by its number in big-endian order, so a scan finds the oldest first. */
-#define LEDGER_SECTION	"history.ledgers"
-
 /* ------------------------------------------------------------------------
  * Records
  * ------------------------------------------------------------------------
@@ -47,6 +44,21 @@ get_string(StringInfo record)
 	return pq_getmsgbyte(record) ? pstrdup(pq_getmsgrawstring(record)) : NULL;
 }
 
+static void
+send_start(StringInfo record, HistoryStart start)
+{
+	pq_sendint64(record, start.floor);
+	pq_sendint64(record, start.at);
+}
+
+static HistoryStart
+get_start(StringInfo record)
+{
+	uint64		floor = pq_getmsgint64(record);
+
+	return (HistoryStart) {floor, pq_getmsgint64(record)};
+}
+
 static Bytes
 encode(const Ledger *ledger)
 {
@@ -59,13 +71,16 @@ encode(const Ledger *ledger)
 	foreach(cell, ledger->scope.except_kinds)
 		send_string(&record, strVal(lfirst(cell)));
 	send_string(&record, NULL);
-	appendBinaryStringInfo(&record, (const char *) &ledger->end, sizeof(HistoryStart));
+	send_start(&record, ledger->end);
 	foreach(cell, ledger->accounts)
 	{
 		const Account *account = lfirst(cell);
 
 		send_string(&record, account->origin);
-		appendBinaryStringInfo(&record, (const char *) &account->range, sizeof(RetainedRange));
+		send_start(&record, account->range.start);
+		pq_sendint64(&record, account->range.n_bytes);
+		pq_sendint64(&record, account->range.oldest);
+		pq_sendint64(&record, account->range.oldest_at);
 		pq_sendint64(&record, account->full_at_bytes);
 	}
 	return (Bytes) {record.data, record.len};
@@ -87,13 +102,16 @@ append_ledger(void *arg, Bytes name, Bytes value)
 	ledger->scope.origin = get_string(&record);
 	while ((kind = get_string(&record)) != NULL)
 		ledger->scope.except_kinds = lappend(ledger->scope.except_kinds, makeString(kind));
-	pq_copymsgbytes(&record, (char *) &ledger->end, sizeof(HistoryStart));
+	ledger->end = get_start(&record);
 	do
 	{
 		Account    *account = palloc(sizeof(Account));
 
 		account->origin = get_string(&record);
-		pq_copymsgbytes(&record, (char *) &account->range, sizeof(RetainedRange));
+		account->range.start = get_start(&record);
+		account->range.n_bytes = pq_getmsgint64(&record);
+		account->range.oldest = pq_getmsgint64(&record);
+		account->range.oldest_at = pq_getmsgint64(&record);
 		account->full_at_bytes = pq_getmsgint64(&record);
 		ledger->accounts = lappend(ledger->accounts, account);
 	} while (record.cursor < record.len);

@@ -28,7 +28,10 @@
 
 #define LEDGER_OPEN			PG_UINT64_MAX
 
-/* The section of store.cluster_data in which version 2 has a RetainedRange for each kind. */
+/* The ledgers in store.cluster_data.  Their names and values are in network byte order. */
+#define LEDGER_SECTION		"history.ledgers"
+
+/* The section in which version 2 has a RetainedRange for each kind. */
 #define V2_RANGE_SECTION	"history.retained"
 
 /* Where a history begins: a revision, and a time at which it was current. */
@@ -38,7 +41,7 @@ typedef struct HistoryStart
 	TimestampTz at;
 } HistoryStart;
 
-/* Rows at or below the start await deletion.  Stored in native byte order, like commands. */
+/* Rows at or below the start await deletion.  Version 2 stores it in native byte order. */
 typedef struct RetainedRange
 {
 	HistoryStart start;

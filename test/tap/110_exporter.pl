@@ -10,6 +10,7 @@ use lib "$FindBin::RealBin/lib";
 use Borrowed;
 use HTTP::Tiny;
 use JSON::PP;
+use KeyObjects;
 use PostgreSQL::Test::Cluster;
 use PostgreSQL::Test::Utils;
 use StoreCluster;
@@ -27,6 +28,10 @@ $leader->safe_psql('postgres', q{
 	CREATE ROLE exporter LOGIN IN ROLE pg_monitor;
 	SELECT store.put(jsonb_build_object('apiVersion', 'v1', 'kind', 'ConfigMap', 'metadata',
 		jsonb_build_object('name', 'name' || i))) FROM generate_series(1, 5) i});
+KeyObjects::install($leader);
+my $CHECKPOINT = q{SELECT put('store/mirror:/m/', jsonb_build_object('phase', 'following',
+	'revision', 1, 'synced_at', floor(extract(epoch FROM now())) + %d))};
+$leader->safe_psql('postgres', sprintf $CHECKPOINT, 3600);
 $cluster->wait_all_writable;
 
 my $log = "$PostgreSQL::Test::Utils::log_path/exporter.log";
@@ -67,6 +72,8 @@ is(value('pg_exporter_last_scrape_error'), 0, 'and they run');
 is(value('store_raft_is_leader'), 1, 'it leads');
 is(value('store_requests_requests_total', 'kind="put"', 'outcome="ok"'), 5, 'writes are counted');
 is(value('store_latency_below', 'kind="put"', 'le="+Inf"'), 5, 'their latencies, too');
+is(value('store_mirror_stalled', 'prefix="/m/"'), 0, 'the mirror runs');
+is(value('store_retention_unmet'), 0, 'no retention rule is unmet');
 for my $node ($cluster->others($leader))
 {
 	my $label = 'name="' . $node->name . '"';
@@ -132,8 +139,14 @@ StoreCluster::stop_writer($writer);
 # A member list that lacks the members and names another.
 my $absent_port = PostgreSQL::Test::Cluster::get_free_port();
 $leader->append_conf('postgresql.conf', "store.initial_cluster = 'absent=127.0.0.1:$absent_port'");
+
+# A dead mirror, and a rule that has no room for one change.
+$leader->safe_psql('postgres', sprintf $CHECKPOINT, -60);
+$leader->safe_psql('postgres', q{SELECT store.retain('Big', '1 day', '1kB'),
+	store.put(object('Big', NULL, 'b', jsonb_build_object('v', repeat('x', 2000))))});
+$leader->append_conf('postgresql.conf', 'store.history_retention = 0');
 $leader->reload;
-for my $name (qw(StoreVoterMissing StoreMemberListStale))
+for my $name (qw(StoreVoterMissing StoreMemberListStale StoreMirrorStalled StoreRetentionNotMet))
 {
 	my $is_pending = sub {
 		my $data = ask('alerts') or return 0;

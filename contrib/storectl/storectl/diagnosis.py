@@ -143,7 +143,17 @@ class Diagnosis:
             return found + conflicts
         if not self.has_leader:
             return found + list(self.no_leader())
-        return [*found, *self.outsiders(), *self.stale_lists(), *self.directory(), *self.grants()]
+        found += [*self.outsiders(), *self.stale_lists(), *self.directory(), *self.grants()]
+        return found + list(self.mirrors())
+
+    def mirrors(self) -> Iterator[Finding]:
+        advice = (
+            'Check its source, and start its "storectl mirror" again. If it is obsolete,'
+            " --remove deletes the mirror and its keys."
+        )
+        for prefix in self.reference.facts.get("stalled_mirrors", []):
+            message = f'the mirror of "{prefix}" is stalled'
+            yield Finding(self.reference.name, "mirror", message, advice=advice)
 
     def certificates(self) -> Iterator[Finding]:
         for place in self.places:
@@ -194,7 +204,7 @@ class Diagnosis:
         """Find histories between which only the operator can choose."""
         recover = self.commands.here("recover")
         for node in self.survey.nodes:
-            if "forked" in f"{node.problem} {node.facts['message']}":
+            if "has forked" in f"{node.problem} {node.facts['message']}":
                 message = "the histories of the members have forked"
                 yield Finding(node.name, "fork", message, recover, advice=COMPARES)
         if len(self.rivals) > 1:

@@ -43,6 +43,10 @@ CERTIFICATES = """
     FROM (SELECT min(not_after), max(not_after) FROM store.certificates GROUP BY file, subject)
         AS c (first, last)
 """
+STALLED_MIRRORS = """
+    SELECT ARRAY(SELECT prefix FROM store.mirrors WHERE coalesce(state = 'stalled', true)
+        ORDER BY prefix) AS stalled_mirrors
+"""
 
 
 class Address(NamedTuple):
@@ -169,6 +173,9 @@ class Survey:
         extend()
         if facts["version"] != "0.1":
             facts |= session.rows(CERTIFICATES)[0]
+        # Health has read the view without waiting for a lock, and with this role's privileges.
+        if "(see store.mirrors)" in facts["message"]:
+            facts |= session.rows(STALLED_MIRRORS)[0]
         members = {member["name"]: member for member in session.members()}
         for member in members.values():
             # A member announces its address.  It has no say in how we authenticate it.

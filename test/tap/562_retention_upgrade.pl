@@ -1,0 +1,95 @@
+# Rules and retained history of the real release 0.2, through a rolling upgrade.
+
+use strict;
+use warnings;
+
+use Guards qw(outcome sql await disconnect);
+use Installation;
+use KeyObjects;
+use Releases;
+use StoreCluster;
+use Test::More;
+
+my $cluster = StoreCluster->new(nodes => 2, install_path => Releases::installation('0.2'),
+	conf => "fsync = off\njit = off\nstore.history_retention = 0");
+my ($one, $two) = $cluster->nodes;
+
+sub upgrade
+{
+	my ($node) = @_;
+
+	disconnect($node);
+	Installation::change($node, undef);
+	return $cluster->wait_all_writable;
+}
+
+# Write versions of an object to each origin, and wait until both members have compacted them.
+sub write_versions
+{
+	my ($kind, $count, @origins) = @_;
+	my $value = q{jsonb_build_object('v', random())};
+
+	sql($one, sprintf 'SELECT %s FROM generate_series(1, %d)',
+		$_ eq 'sql' ? "store.put(object('$kind', 'a', 's', $value))"
+		: "put('$_/\L${kind}s\E/a/o', object('$kind', 'a', 'o', $value))", $count)
+	  for @origins;
+	my $newest = sql($one, q{SELECT resource_version
+		FROM store.put(object('Tick', NULL, 't', jsonb_build_object('at', now())))});
+	await($_, 'compaction', "SELECT store_internal.history_floor() >= $newest") for $one, $two;
+	return;
+}
+
+sub agree
+{
+	my ($name) = @_;
+	my $state = q{SELECT md5(string_agg(r, '' ORDER BY r)) FROM (
+		SELECT d::text FROM store.cluster_data d WHERE section ~ '^history'
+		UNION ALL SELECT e::text FROM store.retained_events_all e
+		UNION ALL SELECT e::text FROM store.retained_key_events e) AS rows (r)};
+
+	is(sql($one, $state), sql($two, $state), "$name: the same records and rows");
+	return is(sql($one, 'SELECT count(*) FROM store.verify() WHERE agrees'), 2, "$name: digests");
+}
+
+KeyObjects::install($one);
+sql($one, q{SELECT store.retain('Map', '30 days', '20kB'), store.retain('Noisy', '1 day', '3kB'),
+	store.retain('Dropped', '1 day')});
+write_versions($_, 4, 'sql', '/green', '/blue') for qw(Map Dropped);
+my $early = sql($one, 'SELECT now()');
+
+upgrade($two);
+sql($two, 'ALTER EXTENSION store UPDATE');
+like(outcome($two, "SELECT store.retain($_)"), qr/\A0A000:.*needs\ version\ 3/x, "too early: $_")
+  for q{'Map', '1 day', origin => '/green'}, q{NULL, '1 day', except_kinds => '{}'};
+sql($two, q{SELECT store.retain('Dropped', NULL)});
+write_versions('Noisy', 6, 'sql', '/green');
+write_versions('Map', 2, 'sql', '/green');
+agree('both releases');
+
+my $GREEN = "SELECT * FROM store.changes('$early', '" . sql($one, 'SELECT now()')
+  . "', 'Map', origin => '/green'); SELECT * FROM store.objects_at('$early', 'Map')";
+my $RULES = 'SELECT kind, duration, max_bytes, bytes, start_revision FROM store.retention';
+my ($green, $rules) = map { sql($one, $_) } $GREEN, $RULES;
+like($green, qr/MODIFIED/x, 'release 0.2 has retained changes');
+
+upgrade($one);
+is(sql($one, $GREEN), $green, 'the new library reads them with the old SQL objects');
+sql($one, 'ALTER EXTENSION store UPDATE');
+await($_, 'protocol version 3', 'SELECT protocol = 3 FROM store.status') for $one, $two;
+write_versions('Other', 1, 'sql');
+is(sql($one, q{SELECT DISTINCT section FROM store.cluster_data WHERE section ~ 'retain|ledger'}),
+	'history.ledgers', 'the records are converted');
+is(sql($_, "$GREEN; $RULES"), "$green\n$rules", 'history and rules are whole') for $one, $two;
+
+write_versions('Map', 100, '/blue');
+is(sql($two, $GREEN =~ s/'Map'\)/'Map', '\/green')/rx),
+	join("\n", grep { /green/x } split /\n/, $green), 'a noisy tenant evicts none of it');
+like(outcome($two, "SELECT store.objects_at('$early', 'Map', '/blue')"),
+	qr/\ARS410/x, 'its own history has a gap, so it cannot reach that far');
+agree('release 0.3');
+
+sql($one, q{SELECT store.retain('Map', '1 s'), store.retain('Noisy', NULL)});
+ok(await($two, 'expiry', q{SELECT NOT EXISTS (SELECT FROM store.retained_events
+		UNION ALL SELECT FROM store.retained_key_events)}), 'the rows of 0.2 expire');
+disconnect($one, $two);
+done_testing();
