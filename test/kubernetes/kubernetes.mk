@@ -4,9 +4,11 @@
 # must be on the PATH: kube-apiserver, kube-controller-manager, kubectl; for the first one
 # also etcd, etcdctl, etcdutl.
 
+KUBERNETES_PAGES = doc/kubernetes.md doc/migration.md doc/undo.md
+
 .PHONY: kubernetes kubernetes-cluster kubernetes-undelete
 kubernetes:
-	$(MAKE) tap PROVE_TESTS='test/tap/103_docs.pl :: doc/kubernetes.md doc/migration.md' \
+	$(MAKE) tap PROVE_TESTS='test/tap/103_docs.pl :: $(KUBERNETES_PAGES)' \
 		PROVE_FLAGS=--verbose
 
 kubernetes-cluster:

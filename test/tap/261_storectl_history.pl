@@ -20,7 +20,8 @@ KeyObjects::install($node);
 my @oncall = ('--dsn', $node->connstr('postgres') . ' user=oncall');
 my @viewer = ('--dsn', $node->connstr('postgres') . ' user=viewer');
 my @history = ('history', @viewer, qw(-n shop));
-my @undelete = ('undelete', @oncall, qw(-n shop));
+my @undelete =
+  ('undelete', @oncall, qw(-n shop --controllers-stopped --encryption-key key --wait=0));
 my $TERMINATING = q{'{}', '{"deletionTimestamp": "2026-01-01T00:00:00Z"}'};
 my $CONTENTS = q{SELECT key, value FROM store.keys WHERE lease = 0 ORDER BY key};
 
@@ -49,8 +50,10 @@ like(succeeds([ @history, 'secret/db' ], 'history of a Secret'),
 	qr/MODIFIED.*\n  unreadable: encrypted/, 'an encrypted write is listed');
 fails([ @history, 'pod' ], 2, qr{TYPE/NAME}, 'a name is required');
 
+sql(q{SELECT put('/r/widgets/shop/w', object('Widget', 'shop', 'w', '{"size": 3}'))});
 my $before = sql($CONTENTS);
-sql(qq{SELECT put('/r/namespaces/shop', object('Namespace', NULL, 'shop', $TERMINATING));
+sql(qq{SELECT del('/r/widgets/shop/w');
+	SELECT put('/r/namespaces/shop', object('Namespace', NULL, 'shop', $TERMINATING));
 	SELECT put('/r/pods/shop/a', object('Pod', 'shop', 'a', $TERMINATING));
 	SELECT del(convert_from(key, 'UTF8')) FROM store.keys WHERE namespace = 'shop'});
 my $terminating = sql('SELECT now()');
@@ -62,26 +65,27 @@ my $plan = fails([ @undelete, 'ns/shop' ], 5, qr/not confirmed/, 'confirmation i
 like($plan, qr/^Event .* skip: had an etcd lease$/m, 'the plan comes first');
 is(succeeds([ @undelete, qw(ns/shop -y --dry-run --at), $terminating ], 'dry run'),
 	$plan, 'a time during the deletion means the state before it');
-fails([ 'undelete', @viewer, qw(ns/shop -y) ], 1, qr/permission denied/, 'needs write access');
+fails([ @undelete, @viewer, qw(ns/shop -y) ], 1, qr/permission denied/, 'needs write access');
 is(sql('SELECT count(*) FROM store.keys'), 0, 'nothing was written so far');
 
 my $start = sql('SELECT store.barrier()');
 succeeds([ @undelete, qw(ns/shop -y) ], 'undelete a namespace');
 is(sql($CONTENTS), $before, 'the bytes are those from before the deletion began');
 is( sql("SELECT string_agg(name, ' ' ORDER BY revision, ordinal) FROM store.key_events
-		WHERE revision > $start AND name < 'x'"),
+		WHERE revision > $start AND name < 'w'"),
 	'shop c b a db', 'owners are written first');
 unlike(PostgreSQL::Test::Utils::slurp_file($node->logfile),
 	qr/${\unpack('H*', 'k8s:enc')}/, 'values stay out of the statement log');
 
-sql(q{SELECT put('/r/pods/shop/c', object('Pod', 'shop', 'c', '{"live": true}'))});
+sql(q{SELECT put('/r/pods/shop/c', store.decode(value) || '{"live": true}')
+	FROM store.keys WHERE name = 'c'});
 $before = sql($CONTENTS);
 sql(q{SELECT del('/r/pods/shop/b')});
-fails([ @undelete, 'pod/b' ], 5, qr{no owner of Pod/b}, 'a missing owner is reported');
 succeeds([ @undelete, qw(ns/shop -y) ], 'repeat');
 is(sql($CONTENTS), $before, 'only the missing object is written');
 
-sql(q{SELECT put('/q/widgets/shop/w', object('Widget', 'shop', 'w')), del('/q/widgets/shop/w')});
+sql(q{SELECT put('/q/widgets/shop/w', object('Widget', 'shop', 'w')), del('/q/widgets/shop/w'),
+	del('/r/widgets/shop/w')});
 fails([ @undelete, qw(widget/w -y) ], 1, qr{several origins: /q, /r}, 'ambiguous origin');
 succeeds([ @undelete, qw(widget/w -y --origin /r --at), $small ], 'undelete as of a time');
 is(sql(q{SELECT origin, object -> 'size' FROM store.objects WHERE name = 'w'}),

@@ -92,10 +92,10 @@ SELECT del(convert_from(key, 'UTF8')) FROM store.keys;
 SQL
 fails(undelete(qw(oncall ns/shop)), 1, qr{several origins: /r, sql}, 'ambiguous origin');
 sql(q{SELECT store.grant_keys('oncall', 'write')});
-like(answer(undelete(qw(oncall ns/shop --origin /r)), 'y',
+like(answer(undelete(qw(oncall ns/shop --origin /r --controllers-stopped --wait=0)), 'y',
 		sub { sql(q{SELECT put('/r/configmaps/shop/c3', object('ConfigMap', 'shop', 'c3'))}) }),
-	qr{maxSurge: Deployment/y;.*skipped ConfigMap/c3.*Restored 11 of 12}s,
-	'a rollout is reported, and a concurrent write does not stop the restore');
+	qr{skipped ConfigMap/c3.*Restored 11 of 12}s,
+	'a concurrent write does not stop the restore');
 is( sql(q{SELECT string_agg(name, ' ' ORDER BY name) FROM store.keys
 		GROUP BY mod_revision ORDER BY mod_revision}),
 	"c3\nc1 default shop\nc2\nc4 x x0 x3\ny y1 y3",

@@ -99,6 +99,12 @@ class Session:
             raise NoStoreError(f'extension "store" is not installed in database "{database}"')
 
     def rows(self, query: object, *arguments: object) -> list[Row]:
+        return self.named_rows(query, arguments)
+
+    def named_rows(
+        self, query: object, arguments: Mapping[str, object] | tuple[object, ...]
+    ) -> list[Row]:
+        """Like rows(), but also for parameters of the form %(name)s."""
         with self.connection.cursor() as cursor:
             cursor.execute(f"{self.preamble}{query}" if self.preamble else query, arguments or None)
             names = [column.name for column in cursor.description or ()]

@@ -1,0 +1,232 @@
+"""Give an object the content that it had at an earlier time.
+
+  storectl revert deploy/web -n shop --to 2h --kubeconfig ~/.kube/config
+  storectl revert configmap/prices -n shop --to "2026-03-02 09:00"
+
+Labels and annotations are reverted too.  The status, the owners, the finalizers and
+what the cluster has assigned stay.  An API server's object requires --kubeconfig.
+"""
+
+import time
+from argparse import ArgumentParser, Namespace
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+from typing import Any
+
+from psycopg2.errors import SerializationFailure
+
+from storectl import arguments
+from storectl.database import Session, connect
+from storectl.errors import CommandError, Exit
+from storectl.history import diff
+from storectl.kube.client import ApiError, Object
+from storectl.kube.redaction import is_redacted
+from storectl.output import confirm, progress, report, warn
+from storectl.timeline import (
+    TIME_HELP,
+    Target,
+    add_target,
+    objects_at,
+    resolve_target,
+    resolve_time,
+    revision_at,
+)
+from storectl.undo import manifests
+from storectl.undo import options as shared
+from storectl.undo.cluster import Cluster, is_terminating
+from storectl.undo.selection import IS_TARGET, identity
+from storectl.undo.states import dig, entries
+from storectl.visibility import Visibility
+
+ATTEMPTS = 20
+
+# The objects stay in the server, so that numbers keep their digits and Secrets stay out of logs.
+UPDATE = f"""
+    UPDATE store.writable_resources AS live
+    SET object = past.object - 'status' || jsonb_build_object('metadata',
+            (live.object -> 'metadata') - 'labels' - 'annotations' || coalesce(
+                (SELECT jsonb_object_agg(key, value) FROM jsonb_each(past.object -> 'metadata')
+                WHERE key IN ('labels', 'annotations')), '{{{{}}}}'))
+        || CASE WHEN live.object ? 'status'
+            THEN jsonb_build_object('status', live.object -> 'status') ELSE '{{{{}}}}' END
+    FROM (SELECT api_group, version, kind, namespace, name, object FROM {{objects_at}}
+        WHERE origin = 'sql' AND {IS_TARGET}) AS past
+    WHERE (live.api_group, live.version, live.kind, live.name, live.resource_version)
+            = (past.api_group, past.version, past.kind, past.name, %(expected)s)
+        AND live.namespace IS NOT DISTINCT FROM past.namespace
+    RETURNING live.object
+"""
+
+
+class Changed(Exception):
+    """The object was written after it was read."""
+
+
+class ApiObject:
+    def __init__(self, cluster: Cluster, past: Object) -> None:
+        self.cluster, self.past = cluster, past
+        group, kind = manifests.type_of(past)
+        version = past["apiVersion"].rpartition("/")[2]
+        resource = cluster.resource(group, version, kind)
+        if resource is None:
+            raise CommandError(f"{cluster.client.server} does not serve {kind}")
+        if resource.version != version:
+            warn(f"the state has the dropped version {version}; trying {resource.version}")
+            self.past = past | {"apiVersion": resource.api_version}
+        self.path = resource.path(dig(past, "metadata", "namespace"), past["metadata"]["name"])
+
+    def read(self) -> Object | None:
+        return self.cluster.client.get(self.path)
+
+    def write(self, live: Object, *, dry_run: bool) -> Object:
+        manifest = manifests.reverted(self.past, live)
+        try:
+            return self.cluster.write("PUT", self.path, manifest, dry_run=dry_run)
+        except ApiError as error:
+            if error.status == 409:
+                raise Changed from None
+            raise
+
+
+class SqlObject:
+    def __init__(self, session: Session, target: Target, past: Object, revision: int) -> None:
+        if not session.value("SELECT to_regclass('store.writable_resources')"):
+            raise CommandError("revert requires version 0.3 of the extension store")
+        self.session = session
+        self.key = (target.kind.name, target.name, target.namespace or None, past["apiVersion"])
+        self.update = UPDATE.format(objects_at=objects_at(session))
+        self.parameters = identity(target) | {"revision": revision, "origin": "sql"}
+        self.parameters["kind"] = target.kind.name
+
+    def read(self) -> Object | None:
+        query = "SELECT store.get(%s, %s, %s, %s, origin => 'sql')"
+        found: Object | None = self.session.value(query, *self.key)
+        return found
+
+    def write(self, live: Object, *, dry_run: bool) -> Object:
+        expected = {"expected": int(live["metadata"]["resourceVersion"])}
+        self.session.rows("BEGIN ISOLATION LEVEL READ COMMITTED")
+        rows = self.session.named_rows(self.update, self.parameters | expected)
+        try:
+            self.session.rows("ROLLBACK" if dry_run else "COMMIT")
+        except SerializationFailure:
+            raise Changed from None
+        if not rows:
+            raise Changed
+        return dict(rows[0]["object"])
+
+
+def configure(parser: ArgumentParser) -> None:
+    add_target(parser)
+    parser.add_argument("--to", required=True, metavar="TIME", help=f"{TIME_HELP}, or a revision")
+    shared.add_arguments(parser)
+    arguments.define(parser, run, confirms=True)
+
+
+def past_state(session: Session, target: Target, origin: str, revision: int) -> Object:
+    query = f"SELECT object FROM {objects_at(session)} WHERE origin = %(origin)s AND {IS_TARGET}"
+    states = [
+        row["object"]
+        for kind in target.stored_kinds[: 1 if origin == "sql" else 2]
+        for row in session.named_rows(
+            query, identity(target) | {"revision": revision, "origin": origin, "kind": kind}
+        )
+    ]
+    if len(states) != 1:
+        problem = "had several API versions" if states else "did not exist"
+        raise CommandError(f"{target} {problem} at that time", 'See "storectl history".')
+    past: Object = states[0]
+    if origin != "sql" and "unreadable" in past:
+        hint = "Delete it, and use undelete with --at and without --kubeconfig."
+        raise CommandError(f"the state of {target} is unreadable: {past['unreadable']}", hint)
+    if origin != "sql" and past["kind"] == "Secret" and is_redacted(past):
+        raise CommandError(f"the values of {target} were not mirrored")
+    return past
+
+
+def not_live(session: Session, target: Target, options: Namespace) -> CommandError:
+    visibility = Visibility(session, target.scope(options.origin))
+    visibility.require()
+    visibility.warn()
+    hint = 'To restore a deleted object, use "storectl undelete" with --at.'
+    return CommandError(f"{target} does not exist", hint)
+
+
+def write(
+    place: ApiObject | SqlObject, seen: Object | None, gone: Callable[[], CommandError]
+) -> tuple[Object, Object]:
+    """Return the object before and after.  Without "seen", this is a dry run.
+
+    Controllers keep writing the status, so only a change of the content is a conflict.
+    """
+    for _ in range(ATTEMPTS):
+        live = place.read()
+        if live is None or is_terminating(live):
+            raise gone()
+        if seen and manifests.content(live) != manifests.content(seen):
+            break
+        with suppress(Changed):
+            return live, place.write(live, dry_run=seen is None)
+    raise CommandError("the object was changed after the plan was made", "Repeat the command.")
+
+
+def is_kept(before: Any, written: Any, now: Any) -> bool:
+    """Tell whether the fields that were changed still have their new values."""
+    if isinstance(before, dict) and isinstance(written, dict) and isinstance(now, dict):
+        return all(is_kept(before.get(k), written.get(k), now.get(k)) for k in before | written)
+    return bool(written in (before, now))
+
+
+def run(options: Namespace) -> Exit:
+    cluster = shared.open_cluster(options)
+    session = connect(options)
+    target = resolve_target(session, options)
+    origins = shared.live_origins(session, target, options)
+    origin = shared.choose_origin(session, cluster, target, origins, options)
+    if origin is None:
+        raise not_live(session, target, options)
+    if options.to.isascii() and options.to.isdigit():
+        revision = int(options.to)
+    else:
+        revision = revision_at(session, resolve_time(session, options.to), target.kind.name, origin)
+    past = past_state(session, target, origin, revision)
+    if options.output:
+        shared.print_manifests([manifests.portable(past)])
+        return Exit.OK
+    if origin != "sql" and not cluster:
+        hint = "Add --kubeconfig, or print the manifest with -o yaml."
+        raise CommandError(f"{target} belongs to an API server", hint)
+
+    place = ApiObject(cluster, past) if cluster else SqlObject(session, target, past, revision)
+    gone = partial(not_live, session, target, options)
+    live, planned = write(place, None, gone)
+    changes = list(diff.lines(manifests.content(live), manifests.content(planned)))
+    summary = {"origin": origin, "revision": revision, "changes": changes}
+    if manifests.content(live) == manifests.content(planned):
+        report(options, summary, f"{target} already has that content.")
+        return Exit.OK
+    report(options, summary, "\n".join(changes))
+    for owner in entries(live, "metadata", "ownerReferences"):
+        if owner.get("controller"):
+            warn(f"its controller {owner.get('kind')}/{owner.get('name')} may change it back")
+    if options.dry_run:
+        return Exit.OK
+
+    confirm(
+        options, f"This changes {target}" + (f" at {cluster.client.server}." if cluster else ".")
+    )
+    written = write(place, live, gone)[1]
+    if options.wait:
+        progress(f"Written; checking for {options.wait:g} s.")
+        time.sleep(options.wait)
+    now = place.read()
+    if (
+        now is None
+        or is_terminating(now)
+        or not is_kept(*map(manifests.content, (live, written, now)))
+    ):
+        hint = 'See who did with "storectl history". A GitOps tool needs the change in its source.'
+        raise CommandError(f"{target} was changed again or deleted", hint, Exit.DEGRADED)
+    progress(f"Reverted {target}.")
+    return Exit.OK

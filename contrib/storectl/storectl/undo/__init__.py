@@ -1,0 +1,1 @@
+"""Plans and writes for "storectl undelete" and "storectl revert"."""

@@ -1,0 +1,132 @@
+"""Tells whether the history has everything that was deleted with a target."""
+
+import time
+from collections.abc import Iterator
+
+from storectl.database import Session
+from storectl.errors import CommandError
+from storectl.kube.discovery import discover
+from storectl.manifest.kinds import DEFINITION
+from storectl.output import printable, progress, warn
+from storectl.timeline import Target, first_revision
+from storectl.undo.cluster import Cluster
+from storectl.undo.selection import IS_TARGET, NAMESPACE, Selection, identity
+from storectl.undo.states import can_read, dig, listing
+from storectl.visibility import Scope, Visibility
+
+CATCH_UP_SECONDS = 15
+
+# Controllers create these again, with rare exceptions.
+GENERATED = {"ControllerRevision", "Endpoints", "EndpointSlice", "Event", "Lease", "Pod"}
+GENERATED |= {"CSIStorageCapacity", "ReplicaSet"}
+
+REMAINS = f"""
+    SELECT kind || '/' || name FROM store.keys WHERE origin = %(origin)s AND lease = 0
+        AND kind <> 'Event' AND ({IS_TARGET} OR namespace = %(contents)s
+            OR api_group = %(defined)s AND kind = (
+                SELECT store.decode(previous_value) #>> '{{spec,names,kind}}' FROM store.key_history
+                WHERE deleted AND origin = %(origin)s AND {IS_TARGET}
+                ORDER BY revision DESC LIMIT 1))
+    LIMIT 1
+"""
+RULES = """
+    SELECT kind, to_jsonb(r) -> 'except_kinds' AS excepted FROM store.retention AS r
+    WHERE coalesce(to_jsonb(r) ->> 'origin', %(origin)s) = %(origin)s ORDER BY kind
+"""
+MIRRORED = "SELECT api_group, kind FROM store.mirror_kinds WHERE prefix = %s || '/'"
+GAPS = """
+    SELECT string_agg(DISTINCT reason, ', ') FROM store.mirror_gaps
+    WHERE revisions && int8range(%s, NULL) AND starts_with(%s || '/', prefix)
+"""
+
+
+def require(message: str, hint: str, *, partial: bool) -> None:
+    if not partial:
+        raise CommandError(message, hint)
+    warn(message)
+
+
+def wait_for_copy(
+    session: Session, cluster: Cluster, target: Target, origin: str, *, partial: bool
+) -> None:
+    """A mirror that lags would give an older deletion, or a part of one."""
+    kind = target.kind
+    if cluster.get(f"{kind.group}/", kind.name, target.namespace, target.name):
+        return
+    parameters = identity(target) | {
+        "origin": origin,
+        "contents": target.name if (kind.group, kind.name) == NAMESPACE else None,
+        "defined": target.name.partition(".")[2] if (kind.group, kind.name) == DEFINITION else None,
+    }
+    deadline = time.monotonic() + CATCH_UP_SECONDS
+    while (rows := session.named_rows(REMAINS, parameters)) and time.monotonic() < deadline:
+        time.sleep(0.25)
+    if rows:
+        message = (
+            f"the store still has {printable(*rows[0].values())}, which the cluster has deleted"
+        )
+        require(message, 'See "storectl mirror --status", or use --partial.', partial=partial)
+
+
+def unretained(session: Session, selection: Selection, kind: str | None) -> Iterator[str]:
+    """Below the compaction revision, objects may have been deleted without leaving a trace."""
+
+    def is_retained(kind: str | None) -> bool:
+        return selection.moment >= first_revision(session, kind, selection.origin)
+
+    rules = session.named_rows(RULES, {"origin": selection.origin})
+    if not is_retained(kind):
+        kinds = {rule["kind"]: None for rule in rules if rule["kind"] and is_retained(rule["kind"])}
+        yield f"only these kinds are retained from that time: {listing(kinds, 20) or 'none'}"
+    elif kind is None:
+        excepted = {name for rule in rules for name in rule["excepted"] or ()} - GENERATED
+        if lost := sorted(name for name in excepted if not is_retained(name)):
+            yield f"these kinds are not retained from that time: {listing(lost, 20)}"
+
+
+def unmirrored(session: Session, origin: str, cluster: Cluster | None) -> Iterator[str]:
+    """An API mirror lacks the kinds that it may not read, or was told to skip."""
+    has_view = session.value("SELECT to_regclass('store.mirror_kinds')")
+    rows = session.rows(MIRRORED, origin) if has_view and can_read(session, has_view) else []
+    if not rows:
+        return
+    served = {("", "Secret")}
+    for resource in discover(cluster.client).preferred() if cluster else ():
+        if resource.namespaced and resource.verbs >= {"create", "list", "watch"}:
+            served.add((resource.group, resource.kind))
+    missing = served - {(row["api_group"], row["kind"]) for row in rows}
+    if kinds := sorted({kind for _, kind in missing} - GENERATED):
+        yield f"these kinds are not mirrored: {listing(kinds, 20)}"
+
+
+def check(
+    session: Session, cluster: Cluster | None, target: Target, found: Selection, *, partial: bool
+) -> None:
+    """A container must be complete.  Another object may well have had no dependents."""
+    root, kind = found.root, (target.kind.group, target.kind.name)
+    if kind == NAMESPACE:
+        lacks = [*unretained(session, found, None), *unmirrored(session, found.origin, cluster)]
+    elif root and kind == DEFINITION:
+        lacks = [*unretained(session, found, str(dig(root.object, "spec", "names", "kind")))]
+    else:
+        lacks = []
+        for message in unretained(session, found, None) if cluster else ():
+            warn(f"dependents may be missing, because {message}")
+    if lacks:
+        require("\n".join(lacks), "Use --partial to restore what is left.", partial=partial)
+    if reasons := session.value(GAPS, found.moment + 1, found.origin):
+        risk = "objects can be missing or outdated"
+        warn(f"the mirror has a gap since that time ({reasons}); {risk}")
+
+
+def warn_of_omissions(session: Session, target: Target, origin: str) -> bool:
+    """Tell whether grants may hide contents of a namespace."""
+    if target.kind.label != "namespace":
+        return False
+    scopes = (Scope(None, target.name, None, origin), Scope("Secret", target.name, "", origin))
+    caveats = [caveat for scope in scopes if (caveat := Visibility(session, scope).caveat())]
+    for caveat in caveats:
+        warn(caveat)
+    if caveats:
+        progress("The plan omits objects that this role cannot read. Secrets need their own grant.")
+    return bool(caveats)

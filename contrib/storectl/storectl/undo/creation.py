@@ -1,0 +1,312 @@
+"""Creates deleted objects through the API server, and checks that they stay.
+
+Objects are created without owners, and linked to them afterwards.  So a claim or Secret is in
+place before its controller could make an empty one, and no reference ever dangles.
+"""
+
+import time
+from collections.abc import Iterator
+from copy import deepcopy
+from itertools import groupby
+
+from storectl.errors import CommandError, Exit
+from storectl.kube.client import ApiError, Object
+from storectl.kube.discovery import Resource
+from storectl.kube.redaction import is_redacted
+from storectl.manifest.kinds import BUILTIN, DEFINITION
+from storectl.output import wait_for, warn
+from storectl.undo import manifests
+from storectl.undo.cluster import MERGE, WRITE, Cluster, in_parallel, is_terminating
+from storectl.undo.manifests import ANNOTATIONS, PREVIOUS_UID, assign
+from storectl.undo.rules import ACCOUNT, CLAIM, LEFT, SECRET, is_builtin_owner, is_token
+from storectl.undo.selection import NAMESPACE
+from storectl.undo.states import EXISTS, RBAC, RESTORE, State, dig, entries
+from storectl.undo.volumes import Binding
+
+CANNOT = "cannot: "
+EARLIER = "skip: restored earlier"
+ENCRYPTED = f"{CANNOT}it is encrypted"
+READY_SECONDS = 60  # for a CRD to be served, or a claim to be bound
+
+CONTAINERS, CONFIGURATION, REFERENCES, WORKLOADS, CUSTOM, LIMITS = range(6)
+DEFAULT_ACCOUNT_FIELDS = ("imagePullSecrets", "automountServiceAccountToken")
+
+
+def stage(state: State) -> int:
+    if state.type in (NAMESPACE, DEFINITION):
+        return CONTAINERS
+    if state.group not in BUILTIN:
+        return CUSTOM  # after the workloads, which may serve their webhooks
+    if state.kind == "ResourceQuota":
+        return LIMITS  # a new quota refuses everything until its usage is counted
+    if state.group in ("apps", "batch", "autoscaling") or state.kind in (
+        "Pod",
+        "ReplicationController",
+    ):
+        return WORKLOADS
+    is_binding = state.group == RBAC and state.kind.endswith("Binding")
+    return (
+        REFERENCES if is_binding or is_token(state) or state.kind == "LimitRange" else CONFIGURATION
+    )
+
+
+def limitation(state: State) -> str | None:
+    """Tell why the history has no usable manifest of an object."""
+    if state.is_unreadable:
+        return ENCRYPTED if state.encryption else f"{CANNOT}it is unreadable"
+    if state.type == SECRET and not is_token(state) and is_redacted(state.object):
+        return f"{CANNOT}its values were not mirrored"
+    return None
+
+
+def is_customized(account: Object) -> bool:
+    metadata = [dig(account, "metadata", name) for name in ("labels", "annotations")]
+    return any(metadata) or any(account.get(name) is not None for name in DEFAULT_ACCOUNT_FIELDS)
+
+
+def is_default_account(state: State) -> bool:
+    """A controller creates it in every new namespace, but without the user's changes."""
+    return (state.type, state.name) == (ACCOUNT, "default")
+
+
+class Creator:
+    def __init__(self, cluster: Cluster, plan: list[State]) -> None:
+        self.cluster = cluster
+        self.client = cluster.client
+        self.plan = plan
+        self.bindings: dict[State, Binding] = {}
+        self.uids: dict[State, str] = {}  # of what this run or an earlier one has created
+        self.created: list[State] = []
+        self.problems: list[str] = []
+        self.namespaces: dict[str, Object | None] = {}
+
+    def resource(self, state: State) -> Resource | None:
+        return self.cluster.resource(state.group, state.version, state.kind)
+
+    def live(self, state: State) -> Object | None:
+        resource = self.resource(state)
+        return self.client.get(resource.path(state.namespace, state.name)) if resource else None
+
+    def is_pending(self, container: tuple[str, str], name: str | None = None) -> bool:
+        first = self.plan[0]
+        return (first.type, first.action) == (container, RESTORE) and name in (None, first.name)
+
+    def namespace_obstacle(self, name: str | None) -> str | None:
+        if name is None or self.is_pending(NAMESPACE, name):
+            return None
+        if name not in self.namespaces:
+            try:
+                self.namespaces[name] = self.cluster.get("v1", "Namespace", None, name)
+            except ApiError as error:
+                if error.status != 403:
+                    raise
+                self.namespaces[name] = {}
+        if self.namespaces[name] is None:
+            return "its namespace does not exist"
+        return "its namespace is terminating" if is_terminating(self.namespaces[name]) else None
+
+    def decide(self, state: State) -> None:
+        if is_default_account(state) and not is_customized(state.object):
+            state.action = LEFT
+            return
+        try:
+            live = self.live(state)
+        except ApiError as error:
+            state.action = f"{CANNOT}{error}"
+            return
+        if state.encryption and state.is_live:
+            state.action = EXISTS  # the API server may not know the kind by this name
+        elif is_terminating(live):
+            state.action = f"{CANNOT}it is still terminating"
+        elif live and state.uid and dig(live, *ANNOTATIONS, PREVIOUS_UID) == state.uid:
+            state.action, self.uids[state] = EARLIER, live["metadata"]["uid"]
+        elif live and (not is_default_account(state) or is_customized(live)):
+            state.action = EXISTS
+        elif reason := limitation(state):
+            state.action = reason
+        elif not (self.resource(state) or self.is_pending(DEFINITION)):
+            state.action = f"{CANNOT}its kind is not served"
+        elif reason := self.namespace_obstacle(state.namespace):
+            state.action = f"{CANNOT}{reason}"
+        elif state.type == CLAIM and dig(state.object, "spec", "volumeName"):
+            self.bindings[state] = Binding(self.cluster, state)
+            if self.bindings[state].is_hidden:
+                state.action = f"{CANNOT}this user may not read its PersistentVolume"
+
+    def complete_plan(self) -> None:
+        """Compare the plan with the cluster.  The target is first, and the rest depends on it."""
+        wanted = [state for state in self.plan if state.action == RESTORE]
+        for part in wanted[:1], wanted[1:]:
+            in_parallel(self.decide, part)
+        for state in wanted:
+            resource = self.resource(state) if state.action == RESTORE else None
+            if resource and resource.version != state.version:
+                warn(f"{state} has the dropped version {state.version}; trying {resource.version}")
+            if state.action == RESTORE and (binding := self.bindings.get(state)):
+                if obstacle := binding.obstacle():
+                    warn(f"{state} will not have its data: volume {binding.name} {obstacle}")
+                    del self.bindings[state]
+
+    def manifest(self, state: State, resource: Resource) -> Object:
+        manifest = manifests.fresh(state.object) | {"apiVersion": resource.api_version}
+        assign(manifest, (*ANNOTATIONS, PREVIOUS_UID), state.uid)
+        if state.type == CLAIM and state not in self.bindings:
+            assign(manifest, ("spec", "volumeName"), None)
+        return manifest
+
+    def try_out(self, state: State) -> None:
+        """Until its namespace exists, an object can only be validated in another one."""
+        resource = self.resource(state)
+        if resource is None or self.is_pending(DEFINITION) and state.type != DEFINITION:
+            state.action = f"{RESTORE} (not checked: needs its definition)"
+            return
+        manifest = self.manifest(state, resource)
+        is_moved = bool(state.namespace) and self.is_pending(NAMESPACE)
+        namespace = "default" if is_moved else state.namespace
+        assign(manifest, ("metadata", "namespace"), namespace)
+        try:
+            self.cluster.write("POST", resource.path(namespace), manifest, dry_run=True)
+        except ApiError as error:
+            if error.status == 409:
+                return  # the name is checked last
+            if is_moved and error.status not in (400, 422):
+                state.action = f"{RESTORE} (not checked: needs its namespace)"
+            else:
+                state.action = f"{CANNOT}{error}"
+
+    def dry_run(self) -> None:
+        wanted = [state for state in self.plan if state.action == RESTORE]
+        for state in reversed(wanted):  # the target last: its action tells what is pending
+            self.try_out(state)
+
+    def create(self, state: State) -> None:
+        resource = self.resource(state)
+        if resource is None:
+            raise CommandError("its kind is not served")
+        manifest, path = self.manifest(state, resource), resource.path(state.namespace)
+        if binding := self.bindings.get(state):
+            self.cluster.write("POST", path, deepcopy(manifest), dry_run=True)
+            if obstacle := binding.reserve():
+                raise CommandError(f"volume {binding.name} {obstacle}")
+        try:
+            result = self.cluster.write("POST", path, manifest, dry_run=False)
+        except ApiError as error:
+            live = self.live(state) if error.status == 409 else None
+            if not live:
+                raise
+            if not is_default_account(state) or is_customized(live):
+                raise CommandError("another client created it after the plan was made") from None
+            manifest["metadata"]["resourceVersion"] = live["metadata"]["resourceVersion"]
+            path = resource.path(state.namespace, state.name)
+            result = self.client.call("PATCH", path, WRITE, manifest, content_type=MERGE)
+        self.uids[state] = result["metadata"]["uid"]
+        self.created.append(state)
+
+    def wait_until_served(self, definition: State) -> None:
+        group, kind = (
+            definition.name.partition(".")[2],
+            dig(definition.object, "spec", "names", "kind"),
+        )
+
+        def obstacle() -> str | None:
+            self.cluster.forget()
+            return None if self.cluster.resource(group, "", kind) else f"{kind} is not served yet"
+
+        if any(version.get("served") for version in entries(definition.object, "spec", "versions")):
+            wait_for(obstacle, READY_SECONDS)
+
+    def create_all(self) -> None:
+        """Workloads do not start without their configuration: they might initialize it anew."""
+        wanted = sorted((state for state in self.plan if state.action == RESTORE), key=stage)
+        if self.plan[0].type == DEFINITION and self.plan[0].action == EARLIER:
+            self.wait_until_served(self.plan[0])
+        for number, states in groupby(wanted, stage):
+            if self.problems and number in (CONFIGURATION, REFERENCES, WORKLOADS, CUSTOM):
+                if not any(stage(state) >= WORKLOADS for state in self.created):
+                    return
+            for state in states:
+                try:
+                    self.create(state)
+                except CommandError as error:
+                    if error.code == Exit.UNAVAILABLE and not isinstance(error, ApiError):
+                        raise
+                    self.problems.append(f"could not create {state}: {error}")
+                if state.type == DEFINITION and state in self.uids:
+                    self.wait_until_served(state)
+
+    def references(self, state: State, *, warns: bool) -> Iterator[Object]:
+        for owner in state.owners:
+            names = [str(owner.get(field)) for field in ("apiVersion", "kind", "name")]
+            live = self.cluster.get(names[0], names[1], state.namespace, names[2])
+            if live and not is_terminating(live):
+                yield owner | {"apiVersion": live["apiVersion"], "uid": live["metadata"]["uid"]}
+            elif warns:
+                warn(f"{state} is left without its owner {names[1]}/{names[2]}, which is missing")
+
+    def link(self, state: State, *, warns: bool) -> None:
+        """Add the owners, unless a controller has adopted the object meanwhile."""
+        resource = self.resource(state)
+        while (
+            resource and (live := self.live(state)) and live["metadata"]["uid"] == self.uids[state]
+        ):
+            present = entries(live, "metadata", "ownerReferences")
+            is_controlled = any(owner.get("controller") for owner in present)
+            missing = [
+                owner
+                for owner in self.references(state, warns=warns)
+                if all(owner["uid"] != other["uid"] for other in present)
+                and not (is_controlled and owner.get("controller"))
+            ]
+            if not missing:
+                return
+            version = live["metadata"]["resourceVersion"]
+            patch = {"metadata": {"resourceVersion": version, "ownerReferences": present + missing}}
+            try:
+                path = resource.path(state.namespace, state.name)
+                self.client.call("PATCH", path, WRITE, patch, content_type=MERGE)
+                return
+            except ApiError as error:
+                if error.status != 409:
+                    raise
+
+    def link_all(self, *, warns: bool) -> None:
+        def link(state: State) -> None:
+            try:
+                self.link(state, warns=warns)
+            except ApiError as error:
+                if warns:
+                    self.problems.append(f"could not set the owners of {state}: {error}")
+
+        in_parallel(link, [state for state in self.uids if state.owners])
+
+    def is_awaited(self, state: State) -> bool:
+        """Nothing says that an operator runs, so its objects are looked for, where names repeat."""
+        controller = state.controller
+        if state.action != LEFT or not controller or is_builtin_owner(controller):
+            return False
+        is_restored = any(owner.uid == controller["uid"] for owner in self.uids)
+        return is_restored and not dig(state.object, "metadata", "generateName")
+
+    def fault(self, state: State) -> str | None:
+        live = self.live(state)
+        if state not in self.uids:
+            return None if live else f"{state} was not recreated by its controller"
+        if not live or is_terminating(live) or live["metadata"]["uid"] != self.uids[state]:
+            return f"{state} was deleted again"
+        is_rebound = state.type == CLAIM and dig(live, "spec", "volumeName")
+        if is_rebound and dig(live, "status", "phase") != "Bound":
+            return f"{state} is not bound to volume {live['spec']['volumeName']}"
+        return None
+
+    def verify(self, seconds: float) -> None:
+        """Give the garbage collector and other controllers time to disagree."""
+        self.link_all(warns=False)
+        time.sleep(seconds if self.uids else 0)
+        self.link_all(warns=True)  # again, for the owners that controllers have created meanwhile
+        states = [state for state in self.plan if state in self.uids or self.is_awaited(state)]
+        deadline = time.monotonic() + min(READY_SECONDS, 3 * seconds)
+        while faults := list(filter(None, in_parallel(self.fault, states))):
+            if time.monotonic() >= deadline or all(f.endswith("deleted again") for f in faults):
+                self.problems += faults
+                return
+            time.sleep(1)

@@ -1,0 +1,75 @@
+"""The options that undelete and revert share, and the origin and cluster that they select."""
+
+from argparse import ArgumentParser, ArgumentTypeError, Namespace
+
+from storectl.database import Session
+from storectl.errors import CommandError, Exit
+from storectl.kube import credentials
+from storectl.kube.client import Object
+from storectl.manifest.printer import print_yaml, sort_keys
+from storectl.output import printable, warn
+from storectl.timeline import Target
+from storectl.undo.cluster import Cluster
+from storectl.undo.selection import IS_TARGET, identity
+from storectl.undo.states import can_read
+
+
+def seconds(text: str) -> float:
+    if not 0 <= float(text) <= 3600:
+        raise ArgumentTypeError("must be from 0 to 3600")
+    return float(text)
+
+
+def add_arguments(parser: ArgumentParser) -> None:
+    credentials.add_arguments(parser, "write through this API server")
+    add = parser.add_argument
+    text = "write there even if it is not the cluster that the history is from"
+    add("--other-cluster", action="store_true", help=text)
+    add("--dry-run", action="store_true", help="only show the plan, as validated by the server")
+    add("-o", "--output", choices=("yaml",), help="only print manifests")
+    text = "how long what was written must stay (default: %(default)s)"
+    add("--wait", type=seconds, default=10, metavar="SECONDS", help=text)
+
+
+def open_cluster(options: Namespace) -> Cluster | None:
+    if options.kubeconfig == "":
+        raise CommandError("--kubeconfig must not be empty", code=Exit.USAGE)
+    if options.kubeconfig is None and (options.context or options.other_cluster):
+        raise CommandError("--context and --other-cluster require --kubeconfig", code=Exit.USAGE)
+    if options.kubeconfig and options.origin == "sql":
+        raise CommandError('origin "sql" has no API server', "Omit --kubeconfig.", Exit.USAGE)
+    return Cluster(options) if options.kubeconfig else None
+
+
+def live_origins(session: Session, target: Target, options: Namespace) -> list[str]:
+    table = "store.objects"
+    if not can_read(session, table):
+        table = "(SELECT *, 'sql' AS origin FROM store.resources)"
+    query = f"SELECT DISTINCT origin FROM {table} AS o WHERE {IS_TARGET} ORDER BY 1"
+    origins = [row["origin"] for row in session.named_rows(query, identity(target))]
+    return [origin for origin in origins if options.origin in (None, origin)]
+
+
+def choose_origin(
+    session: Session,
+    cluster: Cluster | None,
+    target: Target,
+    origins: list[str],
+    options: Namespace,
+) -> str | None:
+    if cluster and origins == ["sql"]:
+        raise CommandError(f"{target} was written through SQL", "Omit --kubeconfig.")
+    if cluster:
+        origins = [origin for origin in origins if origin != "sql"]
+        if not options.other_cluster:
+            origins = cluster.choose_origins(session, origins, target.namespace or target.name)
+    if len(origins) > 1:
+        names = printable(", ".join(origins))
+        raise CommandError(f"found {target} in several origins: {names}", "Use --origin.")
+    return next(iter(origins), None)
+
+
+def print_manifests(objects: list[Object]) -> None:
+    if any(value.get("kind") == "Secret" for value in objects):
+        warn("the output has the values of Secrets; do not commit it as it is")
+    print_yaml(map(sort_keys, objects), explicit_start=True)

@@ -1,0 +1,129 @@
+"""Finds the deleted objects that belong to the target of an undelete."""
+
+from argparse import Namespace
+from dataclasses import dataclass, replace
+from datetime import timedelta
+
+from storectl.database import Session
+from storectl.errors import CommandError
+from storectl.manifest.kinds import DEFINITION
+from storectl.output import warn
+from storectl.timeline import Target, resolve_time, revision_at
+from storectl.undo.states import KEYS, RESOURCES, History, Period, State, can_read, dig
+from storectl.visibility import Visibility
+
+NAMESPACE = ("", "Namespace")
+
+# "kubectl delete -f" and "helm uninstall" remove the contents before their namespace or CRD.
+LEAD_TIME = timedelta(minutes=5)
+
+IS_TARGET = """api_group = %(group)s AND kind = ANY (%(kinds)s) AND name = %(name)s
+    AND coalesce(namespace, '') = %(namespace)s"""
+IS_DEPENDENT = """(%(namespace)s = '' OR namespace = %(namespace)s) AND kind <> 'Event'
+    AND jsonb_path_query_array(object, '$.metadata.ownerReferences[*].uid') ?| %(uids)s"""
+
+
+@dataclass
+class Selection:
+    origin: str
+    states: list[State]
+    root: State | None  # the target, unless only the contents of a live namespace are wanted
+    moment: int  # the revision to return to
+
+
+def identity(target: Target) -> dict[str, object]:
+    names = {"namespace": target.namespace, "name": target.name}
+    return {"group": target.kind.group, "kinds": target.stored_kinds, **names}
+
+
+def origins_of(session: Session, target: Target, options: Namespace) -> list[str]:
+    """Return the origins with a deletion of the target or, with --at, in that namespace."""
+    since = resolve_time(session, options.at) if target.kind.label == "namespace" else None
+    found: set[str] = set()
+    for table, source in ("store.key_events", KEYS), ("store.states", RESOURCES):
+        query = f"""
+            SELECT origin FROM {source.events} AS e WHERE deleted AND {IS_TARGET}
+            UNION SELECT origin FROM {source.events} AS e
+            WHERE deleted AND namespace = %(name)s AND at > %(since)s
+        """
+        if can_read(session, table):
+            rows = session.named_rows(query, identity(target) | {"since": since})
+            found.update(row["origin"] for row in rows)
+    return sorted(origin for origin in found if options.origin in (None, origin))
+
+
+def no_deletion(session: Session, target: Target, origin: str | None) -> CommandError:
+    visibility = Visibility(session, target.scope(origin))
+    visibility.require()
+    visibility.warn()
+    seen = "" if visibility.is_complete else " that this role can read"
+    return CommandError(
+        f"found no deletion of {target}{seen}",
+        "It may be terminating, or have been deleted before the retained history."
+        " To restore only the contents of a namespace, use --at.",
+    )
+
+
+def find_root(history: History, target: Target, at: str | None) -> tuple[State | None, Period]:
+    """Return the target's deleted state, and the period in which to look for the rest."""
+    is_container = (target.kind.group, target.kind.name) in (NAMESPACE, DEFINITION)
+    if at:
+        moment = revision_at(history.session, at, target.kind.name, history.origin)
+        period = Period(moment, moment, moment, rewinds=True)
+        found = history.deletions(period, IS_TARGET, **identity(target))
+        # A terminating namespace has already lost contents, so go back to before that.
+        if not found or found[0].began > moment:
+            return next(iter(found), None), period
+    else:
+        found = history.deletions(Period(), IS_TARGET, **identity(target))
+    if not found:
+        raise no_deletion(history.session, target, history.origin)
+    root = max(found, key=lambda state: state.deleted)
+    if not root.object:
+        raise CommandError(f"the deletion of {target} began before the retained history")
+    if root.encryption and not at:
+        message = f"cannot tell when the deletion of {target} began, because it is encrypted"
+        if is_container:
+            raise CommandError(message, "Use --at with a time before the deletion.")
+        warn(f"{message}; use --at if it had finalizers")
+    after, before = history.neighbors(root)
+    return root, Period(root.began - 1, after, before, root.began_at - LEAD_TIME, rewinds=True)
+
+
+def contents(history: History, target: Target, root: State | None, period: Period) -> list[State]:
+    if target.kind.label == "namespace":
+        return history.deletions(period, "namespace = %(name)s", name=target.name)
+    if root and root.type == DEFINITION:
+        # An encrypted custom resource is stored under its plural.
+        kinds = [str(dig(root.object, "spec", "names", name)) for name in ("kind", "plural")]
+        condition = "api_group = %(group)s AND kind = ANY (%(kinds)s)"
+        return history.deletions(period, condition, group=root.name.partition(".")[2], kinds=kinds)
+    return []
+
+
+def dependents(
+    history: History, owners: list[State], period: Period, namespace: str
+) -> list[State]:
+    """Return what the garbage collector deleted along with the owners."""
+    known = {state.uid for state in owners}
+    found: list[State] = []
+    while uids := [state.uid for state in owners if state.uid]:
+        rows = history.deletions(period, IS_DEPENDENT, uids=uids, namespace=namespace)
+        owners = [state for state in rows if state.uid not in known]
+        known.update(state.uid for state in owners)
+        found += owners
+    return found
+
+
+def select(history: History, target: Target, at: str | None, *, as_new: bool) -> Selection:
+    """With as_new, the objects will get new uids from an API server."""
+    root, period = find_root(history, target, at)
+    if as_new and not at:
+        # A mirror follows each kind separately, so no one revision shows them all in step.
+        period = replace(period, rewinds=False)
+    states = [*filter(None, [root]), *contents(history, target, root, period)]
+    if as_new and root and root.type != NAMESPACE:
+        states += dependents(history, states, period, target.namespace)
+    if root:
+        root.is_named = True
+    return Selection(history.origin, states, root, period.moment)
