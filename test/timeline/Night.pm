@@ -93,7 +93,7 @@ sub tend
 		return 0;
 	}
 	return 1 if $pod->{status}{phase} eq $phase;
-	kubectl(qw(create -f -), \encode_json($binding));
+	kubectl(qw(create --validate=false -f -), \encode_json($binding));
 	kubectl(qw(patch pod --subresource=status --field-manager=kubelet),
 		$name, '-p', encode_json({ status => $status }));
 	return 0;

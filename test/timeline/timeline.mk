@@ -11,4 +11,4 @@ timeline-night:
 	$(MAKE) tap PROVE_TESTS=test/timeline/night.pl PROVE_FLAGS=--verbose
 
 timeline-screenshot: timeline-night
-	/usr/bin/python3 -B test/timeline/chromium.py tmp_check/log/night.html doc/timeline.png
+	/usr/bin/python3 -B test/timeline/chromium.py tmp_check/log/prod.html doc/timeline.png

@@ -47,10 +47,11 @@ class Difference:
 
 def comparable(state: Object | None, *, is_secret: bool = False) -> Object:
     """Return a copy without bookkeeping and without the values of Secrets."""
-    result: Object = conceal_secret(state or {}) if is_secret else conceal(state or {})
+    state = dict(state or {})
+    if isinstance(metadata := state.get("metadata"), dict):
+        state["metadata"] = {k: v for k, v in metadata.items() if k not in BOOKKEEPING}
+    result: Object = conceal_secret(state) if is_secret else conceal(state)
     if isinstance(metadata := result.get("metadata"), dict):
-        for name in BOOKKEEPING:
-            metadata.pop(name, None)
         if isinstance(annotations := metadata.get("annotations"), dict):
             annotations.pop(LAST_APPLIED, None)
         # With empty maps, the first label is a difference of its own, like any other.

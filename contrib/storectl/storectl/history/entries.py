@@ -102,10 +102,8 @@ class Collector:
                 self.add(write)
 
     def comparable(self, write: Write, state: Object | None) -> Object:
-        result = diff.comparable(state, is_secret=write.identity.kind == "Secret")
-        if not self.query.shows_noise:
-            result.pop("status", None)
-        return result
+        kept = {k: v for k, v in (state or {}).items() if k != "status" or self.query.shows_noise}
+        return diff.comparable(kept, is_secret=write.identity.kind == "Secret")
 
     def classify(self, write: Write, changed: list[Difference], gap: Gap | None) -> Noise | None:
         if write.type == "ADDED" and gap and gap.reason == "initial copy":
@@ -133,8 +131,10 @@ class Collector:
         return True
 
     def add(self, write: Write) -> None:
-        old, new = self.comparable(write, write.before), self.comparable(write, write.after)
-        differences = list(diff.compare(old, new)) if write.before and write.after else []
+        differences = []
+        if write.before and write.after:
+            old, new = (self.comparable(write, state) for state in (write.before, write.after))
+            differences = list(diff.compare(old, new))
         origin = write.identity.origin
         gap = next((each for each in self.gaps if each.contains(origin, write.revision)), None)
         reason = self.classify(write, differences, gap)
@@ -144,10 +144,10 @@ class Collector:
 
         action = write.type.lower()
         if write.type == "ADDED":
-            lines = body(new, "+")
+            lines = body(self.comparable(write, write.after), "+")
         elif write.type == "DELETED" or write.begins_deletion:
             action = "deleted" if write.type == "DELETED" else "terminating"
-            lines = body(old, "-")
+            lines = body(self.comparable(write, write.before), "-")
         else:
             if not (self.query.shows_noise or noise.is_by_hand(write)):
                 unusual = [each for each in differences if not noise.is_routine(write, each)]

@@ -22,6 +22,7 @@ from storectl.history.query import Query, bind
 
 FETCH_ROWS = 50
 MAX_DEPTH = 130  # the limit of SQL resources is 128, but an etcd client can store anything
+DECODER = json.JSONDecoder(parse_float=Decimal)
 
 KEY_ROWS = """(SELECT * FROM store.key_history
     WHERE kind IS NOT NULL AND origin <> 'sql' AND origin = coalesce(%(origin)s, origin))"""
@@ -116,7 +117,7 @@ class Write:
 
     @property
     def uid(self) -> str:
-        return str(field(self.state, "metadata", "uid"))
+        return str(field(self.state, "metadata", "uid") or self.identity)
 
     @property
     def owner(self) -> Object | None:
@@ -135,14 +136,16 @@ class Write:
 def parse(text: str | None) -> Object | None:
     """Return None for an object that is too deep, or has numbers too long, to be compared."""
     try:
-        result = json.loads(text or "null", parse_float=Decimal)
+        result: Object | None = DECODER.decode(text) if text else None
     except (RecursionError, ValueError):
         return None
-    level = [result]
+    if not text or text.count("{") + text.count("[") < MAX_DEPTH:
+        return result
+    level: list[Any] = [result]
     for _ in range(MAX_DEPTH):
-        children = (c for v in level for c in (v.values() if isinstance(v, dict) else v or ()))
+        children = (c for v in level for c in (v.values() if isinstance(v, dict) else v))
         if not (level := [child for child in children if isinstance(child, dict | list)]):
-            return result if isinstance(result, dict) else None
+            return result
     return None
 
 
