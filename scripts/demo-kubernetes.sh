@@ -1,7 +1,7 @@
 # demo-kubernetes.sh
 #	  The tour of "scripts/demo kubernetes": an unchanged kube-apiserver on
-#	  three nodes.  Deploy, break the application, find the change in SQL, delete
-#	  the namespace, restore it, and survive the loss of the leader.
+#	  three nodes.  Deploy, delete the namespace, restore it, survive the loss of
+#	  the leader, break the application, find the change, and revert it.
 #
 # Sourced by scripts/demo, when three nodes run.  There are no machines for the
 # Pods, so it makes two Nodes, and binds the Pods to them in place of a scheduler.
@@ -47,7 +47,7 @@ show_storectl()
 inventory()
 {
 	kubectl get deployments,replicasets,statefulsets,services,secrets,configmaps -n shop \
-		-o custom-columns=:metadata.name,:metadata.uid,:data
+		-o custom-columns=:metadata.name,:spec.replicas,:spec.clusterIP,:data
 }
 
 is_restored()
@@ -150,25 +150,6 @@ show_kubectl get pods -n shop -o wide
 
 # ----------------------------------------------------------------------------
 
-chapter "Break it"
-show_kubectl set selector -n shop service/frontend app.kubernetes.io/name=fronted
-node_sql 2 "SELECT store.barrier()" >/dev/null
-say ""
-say "The frontend is unreachable now.  Which Services select no Pod?"
-show 2 "SELECT name FROM store.objects s
-WHERE kind = 'Service' AND namespace = 'shop' AND NOT EXISTS (
-    SELECT FROM store.objects p
-    WHERE (p.kind, p.origin, p.namespace) = ('Pod', s.origin, s.namespace)
-        AND p.labels @> (s.object #> '{spec,selector}'));"
-
-chapter "Find the change in SQL"
-say "\"recommendations\" was never deployed.  What happened to \"frontend\"?"
-show 2 "SELECT at::time(0), kind, name, path, old_value, new_value, manager
-FROM store.changes(store.history_start(), namespace => 'shop')
-WHERE type = 'MODIFIED' AND kind <> 'Pod' AND path LIKE '/spec/%';"
-show_storectl history service/frontend -n shop
-show_kubectl set selector -n shop service/frontend app.kubernetes.io/name=frontend
-
 chapter "Delete the namespace"
 before=$(inventory)
 show_kubectl delete namespace shop --wait=false
@@ -176,12 +157,15 @@ wait_until 180 finish_deletion || die "the namespace was not deleted"
 show_kubectl get deployments,services,secrets,pods -n shop
 
 chapter "Bring it back"
-show_storectl undelete namespace/shop --yes
+show_storectl undelete namespace/shop --exclude secret/database --kubeconfig "$KUBECONFIG" --yes
+say ""
+say "The store never saw the Secret unencrypted, so it writes the encrypted bytes back."
+show_storectl undelete secret/database -n shop --encryption-key demo --yes
 wait_until 60 is_restored || die "the restored objects differ from the deleted ones"
 show_kubectl get deployments,services,secrets -n shop
 show_kubectl get secret database -n shop -o 'go-template={{.data.password|base64decode}}'
 say ""
-say "The uids are the same as before, and store never saw the Secret unencrypted."
+wait_until 120 bind_pods 9 || die "the controllers made no new Pods"
 
 # ----------------------------------------------------------------------------
 
@@ -208,4 +192,37 @@ wait_until 60 bind_pods 12 || die "Pods are missing"
 node_start "$leader"
 say ""
 say "node$leader is back."
-say "examples/cluster.sql has more queries that kubectl cannot answer."
+
+# ----------------------------------------------------------------------------
+
+chapter "Break it"
+selector()
+{
+	kubectl get service frontend -n shop -o 'jsonpath={.spec.selector}'
+}
+working=$(selector)
+evening=$(node_sql 2 "SELECT to_json(now()) #>> '{}'")
+show_kubectl scale -n shop deployment/catalog --replicas=4
+show_kubectl patch -n shop configmap/frontend -p '{"data":{"FEATURE_GIFT_CARDS":"true"}}'
+show_kubectl set selector -n shop service/frontend app.kubernetes.io/name=fronted
+show_kubectl create rolebinding debug -n shop --clusterrole=admin --user=contractor
+wait_until 60 bind_pods 14 || die "Pods are missing"
+node_sql 2 "SELECT store.barrier()" >/dev/null
+say ""
+say "The frontend is unreachable now.  Which Services select no Pod?"
+show 2 "SELECT name FROM store.objects s
+WHERE kind = 'Service' AND namespace = 'shop' AND NOT EXISTS (
+    SELECT FROM store.objects p
+    WHERE (p.kind, p.origin, p.namespace) = ('Pod', s.origin, s.namespace)
+        AND p.labels @> (s.object #> '{spec,selector}'));"
+say "\"recommendations\" was never deployed.  examples/cluster.sql has more such queries."
+
+chapter "What changed?"
+show_storectl history -n shop --since "$evening" | tee "$KUBE/timeline"
+grep -q '"frontend" -> "fronted"' "$KUBE/timeline" || die "the timeline lacks the change"
+show_storectl history -n shop --html "$KUBE/timeline.html"
+
+chapter "Revert the change"
+show_storectl revert service/frontend -n shop --to "$evening" --kubeconfig "$KUBECONFIG" --yes
+[ "$(selector)" = "$working" ] || die "the selector was not reverted"
+show_kubectl get service frontend -n shop -o wide
