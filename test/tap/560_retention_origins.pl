@@ -146,7 +146,8 @@ sql($node, q{SELECT store.retain('Map', '1 s', '1kB')});
 configure($node, 'store.history_retention', 0);
 compacted();
 is(sql($node, q{SELECT position('/new' IN value) > 0, position('/t1' IN value) > 0
-		FROM store.cluster_data WHERE section = 'history.ledgers' AND position('Map' IN value) = 2}),
+		FROM store.cluster_data
+		WHERE section = 'history.ledgers' AND position('Map' IN value) = 2}),
 	't|f', 'expired origins make room for a new one');
 sql($node, q{SELECT store.retain('Map', NULL), store.compact(store.barrier())});
 gone("objects_at('$early', origin => '/green')", 'a purge ends the history of all kinds');
