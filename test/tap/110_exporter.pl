@@ -27,7 +27,7 @@ my $port = PostgreSQL::Test::Cluster::get_free_port();
 $leader->safe_psql('postgres', q{
 	CREATE ROLE exporter LOGIN IN ROLE pg_monitor;
 	SELECT store.put(jsonb_build_object('apiVersion', 'v1', 'kind', 'ConfigMap', 'metadata',
-		jsonb_build_object('name', 'name' || i))) FROM generate_series(1, 5) i});
+		jsonb_build_object('name', 'name' || i))) FROM generate_series(1, 4) i});
 KeyObjects::install($leader);
 my $CHECKPOINT = q{SELECT put('store/mirror:/m/', jsonb_build_object('phase', 'following',
 	'revision', 1, 'synced_at', floor(extract(epoch FROM now())) + %d))};
