@@ -25,7 +25,7 @@ from storectl.kube.client import Client, Object
 
 OBJECTS = int(os.environ.get("OBJECTS", "20000"))
 RATE = int(os.environ.get("RATE", "200"))
-SLICE = float(os.environ.get("SLICE", "40"))
+SLICE = float(os.environ.get("SLICE", "50"))
 MAX_LAG_SECONDS, MAX_MEGABYTES = 2, 200
 PODS = "/api/v1/namespaces/default/pods"
 ETCD, PEER, API = (f"127.0.0.1:{port}" for port in os.environ["PORTS"].split())
@@ -168,8 +168,8 @@ def main() -> None:
     for first in range(0, OBJECTS, 100):
         cluster.write(range(first, min(first + 100, OBJECTS)))
     until(lambda: cluster.client.call("GET", PODS, {"limit": 1}))  # waits for the watch cache
-    # The Pods are compared about every 20 s, so that a comparison falls into the measurement.
-    command = "storectl mirror --kubeconfig kubeconfig --origin /bench --compare-interval 2"
+    # The Pods are compared after 50 s, so that a comparison falls into the measurement.
+    command = "storectl mirror --kubeconfig kubeconfig --origin /bench --compare-interval 5"
     start, mirror = time.monotonic(), Process(command)
     until(lambda: sql("SELECT state = 'following' FROM store.mirrors"))
     size = len(json.dumps(cluster.pod, separators=(",", ":")))

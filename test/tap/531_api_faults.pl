@@ -1,5 +1,5 @@
 # An API mirror of a simulated API server that is restored, compacted, tampered with or replaced.
-# MIRROR_ROUNDS=n runs the seeded faults longer.  Arguments select classes or tests.
+# MIRROR_ROUNDS=n runs the seeded faults longer.  STORE_TESTS selects classes or tests.
 
 use strict;
 use warnings;
@@ -19,7 +19,7 @@ local @ENV{qw(PGHOST PGPORT)} = ($node->host, $node->port);
 local $ENV{PYTHONPATH} = "$top/contrib/storectl";
 local $ENV{STORE_SEED} = $ENV{STORE_SEED} // int(rand(1_000_000));
 
-for my $group (@ARGV ? @ARGV : qw(Guards Faults))
+for my $group (split ' ', $ENV{STORE_TESTS} // 'Guards Faults')
 {
 	my ($status, undef, $err) =
 	  capture('/usr/bin/python3', '-B', "$top/test/storectl/test_api_mirror.py", '-f', $group);
