@@ -103,8 +103,9 @@ def digest(pod: Object) -> bytes:
 
 def wait_for_mirror() -> None:
     query = "SELECT synced_at > %s AND gap IS NULL FROM store_internal.mirror_records"
-    now = sql("SELECT now()")
-    until(lambda: sql(f"{query} WHERE is_checkpoint", now))
+    session = Session({})
+    now = session.value("SELECT now()")
+    until(lambda: session.value(f"{query} WHERE is_checkpoint", now))
 
 
 def check_equal(cluster: Cluster, when: str) -> None:
@@ -124,6 +125,12 @@ def check_equal(cluster: Cluster, when: str) -> None:
 def cpu_seconds(process: Process) -> float:
     fields = Path(f"/proc/{process.child.pid}/stat").read_text().split()
     return (int(fields[13]) + int(fields[14])) / os.sysconf("SC_CLK_TCK")
+
+
+def peak(process: Process) -> float:
+    """Return the highest resident memory so far, in MB."""
+    status = Path(f"/proc/{process.child.pid}/status").read_text()
+    return int(re.findall(r"VmHWM:\s*(\d+)", status)[0]) * 1024 / 1e6
 
 
 def measure_lag(cluster: Cluster, mirror: Process) -> tuple[float, float]:
@@ -171,9 +178,13 @@ def main() -> None:
     # The Pods are compared after 50 s, so that a comparison falls into the measurement.
     command = "storectl mirror --kubeconfig kubeconfig --origin /bench --compare-interval 5"
     start, mirror = time.monotonic(), Process(command)
-    until(lambda: sql("SELECT state = 'following' FROM store.mirrors"))
+    session = Session({})
+    for count in range(0, OBJECTS, 2000):  # each step has the full timeout
+        until(partial(session.value, "SELECT count(*) > %s FROM store.keys", count))
+    until(lambda: session.value("SELECT state = 'following' FROM store.mirrors"))
     size = len(json.dumps(cluster.pod, separators=(",", ":")))
     print(f"\n{OBJECTS} Pods of {size} bytes copied in {time.monotonic() - start:.1f} s")
+    print(f"so far, the mirror used {cpu_seconds(mirror):.1f} CPU-s and {peak(mirror):.0f} MB")
 
     run(f"etcdctl --endpoints {ETCD} snapshot save snapshot")
     os.sync()
@@ -183,11 +194,10 @@ def main() -> None:
     cluster.restore()
     check_equal(cluster, "after etcd was restored from a snapshot")
 
-    peak = re.findall(r"VmHWM:\s*(\d+)", Path(f"/proc/{mirror.child.pid}/status").read_text())
-    megabytes = int(peak[0]) * 1024 / 1e6
+    megabytes = peak(mirror)
     print(f"peak resident memory of the mirror: {megabytes:.0f} MB")
     if lag >= MAX_LAG_SECONDS or megabytes >= MAX_MEGABYTES or rate < 0.95 * RATE:
-        sys.exit(f"missed the goal: {MAX_LAG_SECONDS} s and {MAX_MEGABYTES} MB at {RATE} changes/s")
+        sys.exit(f"goal missed: {MAX_LAG_SECONDS} s and {MAX_MEGABYTES} MB at {RATE} changes/s")
 
 
 if __name__ == "__main__":

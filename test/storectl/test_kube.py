@@ -5,6 +5,7 @@ import os
 import random
 import tempfile
 import unittest
+from argparse import Namespace
 from pathlib import Path
 from unittest.mock import patch
 
@@ -13,7 +14,9 @@ from fake_apiserver import FakeApiServer
 from storectl.errors import CommandError, Exit
 from storectl.kube import streams
 from storectl.kube.client import ApiError, Client
+from storectl.kube.discovery import Resource
 from storectl.mirror.api import prefix_of
+from storectl.mirror.api_kinds import is_wanted
 
 SEED = int(os.environ.get("STORE_SEED", "1"))
 ROUNDS = int(os.environ.get("FUZZ_ROUNDS", "500"))
@@ -186,7 +189,22 @@ class Credentials(unittest.TestCase):
             self.assertNotIn(TOKEN, str(caught.exception))
 
 
-class Origins(unittest.TestCase):
+class Options(unittest.TestCase):
+    def test_kinds(self):
+        names = "namespaces pods jobs.batch events events.events.k8s.io leases.coordination.k8s.io"
+        resources = [
+            Resource(group, "v1", "", plural, True, frozenset())
+            for plural, _, group in (name.partition(".") for name in names.split())
+        ]
+        for kinds, skipped, expected in (
+            ([], [], "namespaces pods jobs.batch"),
+            (["jobs"], [], "namespaces jobs.batch"),
+            (["*", "events"], ["*.batch"], "namespaces pods events"),
+            (["leases"], ["namespaces"], "leases.coordination.k8s.io"),
+        ):
+            options = Namespace(kinds=kinds, skip_kinds=skipped)
+            self.assertEqual([str(r) for r in resources if is_wanted(r, options)], expected.split())
+
     def test_origin(self):
         self.assertEqual(prefix_of(b"/eu/prod.1/"), b"/eu/prod.1/")
         for origin in None, b"/", b"prod", b"/a//b", b"/a\n", b"/a/services", b"/" + b"a" * 200:

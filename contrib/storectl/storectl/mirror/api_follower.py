@@ -1,7 +1,6 @@
 """Writes what the readers of an API mirror queue, across failures of either side."""
 
 import json
-import re
 import secrets
 import sys
 import time
@@ -48,7 +47,7 @@ class ApiFollower:
         self.owner = secrets.token_hex(8)
         self.has_started = False
         self.reported_at = 0.0
-        self.listing: set[str] = set()  # kinds of which a part of a list is written
+        self.versions: dict[str, str] = {}  # the written position of each kind
 
     def check_destination(self) -> None:
         prefix, hint = self.prefix, "Choose another --origin."
@@ -102,15 +101,13 @@ class ApiFollower:
         target = self.target
         if isinstance(item, Removal):
             target.remove_kind(item)
-            self.listing.discard(str(item.resource))
+            self.versions.pop(str(item.resource), None)
             return
-        resource, version = item.position.resource, item.position.version
+        resource = item.position.resource
         if item.op and target.now() - target.state.synced_at > DELAY_SECONDS:
             target.note_gap(Gap("delay"))
         target.advance(item)
-        (self.listing.discard if version else self.listing.add)(str(resource))
-        if re.fullmatch("[0-9]{1,18}", version):
-            target.state.revision = max(target.state.revision, int(version))
+        self.versions[str(resource)] = item.position.version
         if item.op and resource.kind in DEFINING:
             self.kinds.rediscover.set()
 
@@ -144,7 +141,9 @@ class ApiFollower:
         for item in kinds.queue.take():
             self.apply(item)
 
-        is_whole = is_whole and not self.listing
+        numbers = [int(v) for v in self.versions.values() if v.isdecimal() and len(v) <= 18]
+        target.state.revision = max(numbers, default=target.state.revision)
+        is_whole = is_whole and all(self.versions.values())  # no list is half written
         if not is_verified:
             target.note_gap(Gap(UNVERIFIED))
         if is_whole and synced_at:
@@ -177,7 +176,7 @@ class ApiFollower:
                     self.claim()
             if self.target.state.owner != self.owner:
                 raise CommandError("another process has taken over or removed this mirror")
-            self.listing.clear()
+            self.versions = {name: p.version for name, p in self.target.positions().items()}
             self.kinds = Kinds(self.source, self.target, self.options)
             try:
                 self.kinds.start()

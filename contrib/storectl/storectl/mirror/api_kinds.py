@@ -39,7 +39,8 @@ def is_wanted(resource: Resource, options: Namespace) -> bool:
         return False
     if names := OPTIONAL.get(str(resource)):
         return any(name in options.kinds for name in names)
-    return matches(resource, options.kinds or ["*"])
+    # Undo recognizes the cluster by the namespace kube-system.
+    return str(resource) == "namespaces" or matches(resource, options.kinds or ["*"])
 
 
 def is_gone(client: Client, resource: Resource) -> bool:
