@@ -38,6 +38,9 @@ def split(chance, data):
 
 
 class Streams(unittest.TestCase):
+    def setUp(self):
+        self.enterContext(patch.object(streams, "READ_AHEAD_BYTES", 0))
+
     def lists(self, chance):
         for _ in range(ROUNDS):
             items = [random_value(chance) for _ in range(chance.randrange(4))]

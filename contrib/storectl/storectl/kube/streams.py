@@ -12,6 +12,7 @@ from typing import Any
 from storectl.errors import CommandError, Exit
 
 MAX_OBJECT_BYTES = 32 << 20
+READ_AHEAD_BYTES = 1 << 17  # the last object in them is parsed in vain
 SPACE = re.compile(r"[ \t\r\n]*")
 DECODER = json.JSONDecoder()
 
@@ -32,7 +33,8 @@ class ListReader:
 
     def read_more(self) -> None:
         """Double the unparsed text, so that parsing it again and again takes linear time."""
-        parts, wanted = [self.text[self.offset :]], self.size + len(self.text) - self.offset
+        parts = [self.text[self.offset :]]
+        wanted = self.size + max(len(parts[0]), READ_AHEAD_BYTES)
         if len(parts[0]) > MAX_OBJECT_BYTES:
             raise malformed("has an invalid or oversized object")
         for chunk in self.chunks:

@@ -68,7 +68,9 @@ def encode(fields: Object) -> bytes:
     return text.encode(errors="backslashreplace")
 
 
-def is_too_deep(fields: Object) -> bool:
+def is_too_deep(fields: Object, value: bytes) -> bool:
+    if value.count(b"{") + value.count(b"[") - value.count(b"{}") < MAX_DEPTH:
+        return False  # as for most objects, and much quicker
     level: list[Any] = [fields]
     for _ in range(MAX_DEPTH):
         children = (c.values() if isinstance(c, dict) else c for c in level)
@@ -150,7 +152,7 @@ class Renderer:
             omission = "the name is too long for the store"
         elif len(value) > self.max_bytes:
             omission = f"{len(value)} bytes are too large for store.etcd_max_request_bytes"
-        elif value.count(b"{") + value.count(b"[") > MAX_DEPTH and is_too_deep(fields):
+        elif is_too_deep(fields, value):
             omission = f"nested more than {MAX_DEPTH} levels deep"
         if omission:
             kept = {field: metadata[field] for field in IDENTIFYING_FIELDS if field in metadata}
