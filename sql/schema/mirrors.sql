@@ -80,6 +80,20 @@ COMMENT ON COLUMN store.mirror_gaps.since IS 'start of the gap; null for the ini
 COMMENT ON COLUMN store.mirror_gaps.until IS 'end of the gap; null while it lasts';
 COMMENT ON COLUMN store.mirror_gaps.revisions IS 'affected revisions of the store';
 
+-- An API mirror keeps each kind's position under its checkpoint, a zero byte and "kinds/".
+CREATE OR REPLACE VIEW store.mirror_kinds WITH (security_barrier) AS
+SELECT encode(prefix, 'escape') AS prefix, field[1] AS api_group, field[2] AS kind
+FROM (SELECT substring(key FROM 14 FOR position('\x00' IN key) - 14) AS prefix,
+		regexp_match(encode(substring(value FOR 1024), 'escape'),
+			'^\[\["([^"]*)", "[^"]*", "([^"]*)"') AS field
+	FROM store.keys WHERE key > 'store/mirror:' AND key < 'store/mirror;'
+		AND position('\000kinds/' IN key) > 0 OFFSET 0) AS k
+WHERE field IS NOT NULL AND store_internal.sees_prefix(prefix);
+COMMENT ON VIEW store.mirror_kinds IS 'the kinds that each mirror of an API server copies';
+COMMENT ON COLUMN store.mirror_kinds.prefix IS 'prefix of the keys in the store';
+COMMENT ON COLUMN store.mirror_kinds.api_group IS 'API group; empty for the core group';
+COMMENT ON COLUMN store.mirror_kinds.kind IS 'kind, whether or not it has objects';
+
 -- A warning and not an error, because the query may concern only other origins.
 CREATE OR REPLACE FUNCTION store_internal.check_mirror_gaps(since bigint, until bigint, origin text)
 RETURNS boolean

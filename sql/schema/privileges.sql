@@ -9,7 +9,8 @@ SELECT profile, since, privilege, unnest(regexp_split_to_array(objects, ',\s+(?=
 FROM (VALUES
 	('reader', '0.1', 'USAGE ON SCHEMA', 'store'),
 	('reader', '0.3', 'SELECT ON', 'store.resources, store.events, store.states, store.keys,
-		store.key_events, store.objects, store.object_events, store.object_states'),
+		store.key_events, store.objects, store.object_events, store.object_states,
+		store.mirror_kinds'),
 	('reader', '0.2', 'SELECT ON', 'store.retained_events, store.retained_states,
 		store.retained_key_events, store.event_history, store.state_history, store.key_history,
 		store.retention, store.mirror_gaps'),

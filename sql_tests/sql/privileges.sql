@@ -110,7 +110,7 @@ SELECT DISTINCT answers FROM pg_temp.attempts('{nobody, reader, writer}', (
 		|| '{SELECT store.health()}'::text[]
 	FROM pg_class c
 	WHERE relnamespace = 'store'::regnamespace AND relkind = 'v'
-		AND relname !~ '^raft_|^object|_history$|^mirror_gaps$|^retention$|^writable'));
+		AND relname !~ '^raft_|^object|_history$|^mirror_[gk]|^retention$|^writable'));
 
 -- making and mending nodes, and granting, without being a superuser
 SELECT * FROM pg_temp.attempts('{nobody, reader, writer, admin}', ARRAY[

@@ -148,8 +148,12 @@ sql(q{SELECT put('/r/leases/kube-system/kube-controller-manager',
 refuses($state, [ @undelete, qw(pod/part -y --controllers-stopped) ], 1, qr/renewed its Lease/,
 	'a controller manager that is not stopped');
 
-sql(q{SELECT put('store/mirror:/r/', '{"phase": "following"}'::text)});
+sql(q{SELECT etcd('KV/Put', ARRAY[pb(1, 'store/mirror:/r/\000kinds/pods/'::bytea)
+		|| pb(2, '[["", "v1", "Pod"]]'::text)]);
+	SELECT put('store/mirror:/r/', '{"phase": "following"}'::text)});
 refuses($state, [ @undelete, qw(svc/taken -y) ], 1, qr/is a mirror.*--kubeconfig/s, 'a mirror');
+fails([ @undelete, qw(ns/shop -o yaml) ], 1, qr/not mirrored: Secret.*--partial/s,
+	'a namespace whose Secrets were not mirrored');
 
 # revert
 my $CONTENT = q{SELECT object - 'metadata', labels, object #> '{metadata,finalizers}',

@@ -284,7 +284,7 @@ sub allow_grant
 	  qw(raft_state raft_resources raft_events raft_keys raft_leases raft_key_events) : ();
 
 	push @tables, qw(resources events states keys key_events objects object_events object_states
-	  mirror_gaps) if $grant =~ /read|write|admin/;
+	  mirror_gaps mirror_kinds) if $grant =~ /read|write|admin/;
 	push @tables, 'writable_resources' if $grant =~ /^(?:write|admin)$/;
 	push @tables, @{ $self->{views} } if $grant =~ /monitor|admin/;
 	push @tables, qw(retained_events retained_states retained_key_events event_history
