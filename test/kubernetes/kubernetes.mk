@@ -4,7 +4,7 @@
 # must be on the PATH: kube-apiserver, kube-controller-manager, kubectl; for the first one
 # also etcd, etcdctl, etcdutl.
 
-KUBERNETES_PAGES = doc/kubernetes.md doc/migration.md doc/undo.md
+KUBERNETES_PAGES = doc/kubernetes.md doc/migration.md doc/api-mirror.md doc/undo.md
 
 .PHONY: kubernetes kubernetes-cluster kubernetes-undelete
 kubernetes:
