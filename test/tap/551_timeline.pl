@@ -116,7 +116,11 @@ sql(q{SELECT put('store/mirror:/r/', '{"phase": "following", "synced_at": 170000
 like(history('oncall', @quiet),
 	qr{$PARTIAL, among the kinds that are mirrored.*"/r/" has a gap \(stalled\)}s, 'a dead mirror');
 is(history('oncall', @quiet, qw(--origin sql)), "0\nNo changes.\n", 'concerns only its origin');
-sql(q{SELECT del('store/mirror:/r/')});
+sql(q{SELECT del('store/mirror:/r/'), etcd('KV/Put', ARRAY[
+	pb(1, 'store/mirror:/r/\000kinds/pods/'::text) || pb(2, '[["", "v1", "Pod"]]'::text)])});
+like(history('oncall', @quiet), qr/$PARTIAL.*does not copy .* Role, RoleBinding, Secret/s,
+	'the kinds that a mirror lacks');
+sql(q{SELECT etcd('KV/DeleteRange', ARRAY[pb(1, 'store/mirror:/r/\000kinds/pods/'::text)])});
 
 sql(q{SELECT store.compact(store.barrier())});
 like(history('oncall', @night), qr/$PARTIAL.*changes before .* are missing/s, 'after compaction');

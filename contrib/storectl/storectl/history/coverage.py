@@ -6,10 +6,14 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from storectl.database import Session
-from storectl.history.query import Query, bind
+from storectl.history.query import Query, bind, can_select
 from storectl.visibility import Access, Scope, Visibility
 
 MAX_NAMED = 8  # kinds, or gaps, in a warning
+
+# Mirrors skip some kinds as a rule.  These are the ones that a reader counts on.
+ESSENTIAL_KINDS = """ConfigMap CronJob DaemonSet Deployment Ingress Job NetworkPolicy
+    PersistentVolumeClaim Pod Role RoleBinding Secret Service ServiceAccount StatefulSet""".split()
 
 PRESENT = """
     SELECT DISTINCT {origin} AS origin, api_group, kind FROM store.{table}
@@ -24,6 +28,7 @@ EXCEPTED = """
     SELECT DISTINCT jsonb_array_elements_text(nullif(to_jsonb(r) -> 'except_kinds', 'null')) AS kind
     FROM store.retention AS r
 """
+MIRRORED = "SELECT prefix, array_agg(kind) AS kinds FROM store.mirror_kinds GROUP BY 1 ORDER BY 1"
 GAPS = """
     SELECT prefix, reason, since, until, lower(revisions) AS first, upper(revisions) AS following
     FROM store.mirror_gaps
@@ -75,6 +80,23 @@ def has_mirror(session: Session, origins: set[str]) -> bool:
         return False
     rows = session.rows("SELECT DISTINCT prefix FROM store.mirror_gaps")
     return any(overlaps(row["prefix"], origin) for row in rows for origin in origins)
+
+
+def unmirrored_warnings(session: Session, query: Query, origins: set[str]) -> Iterator[str]:
+    view = session.value("SELECT to_regclass('store.mirror_kinds')")
+    if not (view and can_select(session, view)):
+        return
+    wanted = {
+        kind
+        for each in query.selections
+        for kind in (each.kinds[:1] if each.kinds else ESSENTIAL_KINDS)
+    }
+    for row in session.rows(MIRRORED):
+        origin = row["prefix"].removesuffix("/")
+        # If the query names kinds, a mirror may have no selected object for this very reason.
+        is_relevant = query.origin in (None, origin) and (origin in origins or query.names_kinds)
+        if is_relevant and (missing := sorted(wanted - set(row["kinds"]))):
+            yield f'mirror "{row["prefix"]}" does not copy these kinds: {", ".join(missing)}'
 
 
 def gap_warnings(gaps: list[Gap]) -> Iterator[str]:

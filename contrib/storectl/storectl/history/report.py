@@ -124,6 +124,8 @@ def build(session: Session, query: Query) -> Report:
             warnings.append(retention)
         gaps = coverage.mirror_gaps(session, query)
         warnings += coverage.gap_warnings(gaps)
+        origins = {origin for origin, _ in known}
+        warnings += coverage.unmirrored_warnings(session, query, origins)
 
         reader, collector = Reader(session, query), Collector(query, gaps)
         collector.collect(reader)
@@ -134,6 +136,6 @@ def build(session: Session, query: Query) -> Report:
         elif reader.newest_unread:
             reason = f"only the newest {query.limit} writes were read (--limit)"
             warnings.append(omission(reason, reader.newest_unread["at"]))
-        has_mirror = coverage.has_mirror(session, {origin for origin, _ in known})
+        has_mirror = coverage.has_mirror(session, origins)
         lanes = arrange(session, collector)
         return Report(query, lanes, dict(+collector.hidden), warnings, has_mirror)
