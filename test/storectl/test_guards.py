@@ -16,7 +16,7 @@ from storectl.etcd import Etcd
 from storectl.etcd_messages import pb
 from storectl.mirror import cutover, feed
 from storectl.mirror.follower import Follower
-from storectl.mirror.target import Checkpoint, Conflict
+from storectl.mirror.target import Checkpoint, Conflict, Target
 
 
 def kine_follower():
@@ -149,10 +149,10 @@ class Guards(unittest.TestCase):
             self.assertRaisesRegex(CommandError, "belong to root", server.become, 0)
 
     def test_outer_mirror_is_refused(self):
-        follower = kine_follower()
-        follower.target.keys_between.return_value = [b"store/mirror:/r/inner/"]
-        follower.target.call.return_value.kvs = []
-        self.assertRaisesRegex(CommandError, "overlaps the mirror", follower.check_destination)
+        target = kine_follower().target
+        target.keys_between.return_value = [b"store/mirror:/r/inner/"]
+        target.call.return_value.kvs = []
+        self.assertRaisesRegex(CommandError, "overlaps the mirror", Target.check_unused, target)
 
     def test_interrupted_cutover_requires_a_relist(self):
         follower = kine_follower()

@@ -1,5 +1,6 @@
-"""Copy the keys of a running etcd or kine, and keep following it.
+"""Copy a Kubernetes cluster, or the keys of an etcd or kine, and keep following it.
 
+  storectl mirror --kubeconfig ~/.kube/config --origin /prod
   storectl mirror https://etcd:2379 --from-ca ca.crt --from-cert client.crt --from-key client.key
   storectl mirror unix:///var/lib/rancher/k3s/server/kine.sock --origin /edge
   storectl mirror --status
@@ -49,7 +50,7 @@ def configure(parser: ArgumentParser) -> None:
     add("--relist", action="store_true", help="overwrite whatever differs from the source")
     text = "move the store's revisions past the source's now instead of at the cutover"
     add("--advance-revisions", action="store_true", help=text)
-    text = "pause between comparisons with etcd or kine (default: %(default)s)"
+    text = "pause between comparisons with the source (default: %(default)s)"
     add("--compare-interval", type=seconds, default=60, metavar="SECONDS", help=text)
     api.add_arguments(parser)
     one_of = parser.add_mutually_exclusive_group().add_argument
@@ -101,6 +102,10 @@ def run(options: Namespace) -> Exit:
     actions = options.source, options.kubeconfig, options.status, options.remove, options.reopen
     if sum(map(bool, actions)) != 1:
         message = "give one of a source URL, --kubeconfig, --status, --remove and --reopen"
+        raise CommandError(message, code=Exit.USAGE)
+    api_options = options.context, options.kinds, options.skip_kinds, options.secret_values
+    if any(api_options) and not options.kubeconfig:
+        message = "--context, --kinds, --skip-kinds and --secret-values require --kubeconfig"
         raise CommandError(message, code=Exit.USAGE)
     if options.kubeconfig and options.cutover:
         message = "a mirror of an API server cannot be cut over"

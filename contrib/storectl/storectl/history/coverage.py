@@ -7,6 +7,7 @@ from datetime import datetime
 
 from storectl.database import Session
 from storectl.history.query import Query, bind, can_select
+from storectl.timeline import has_origin_rules
 from storectl.visibility import Access, Scope, Visibility
 
 MAX_NAMED = 8  # kinds, or gaps, in a warning
@@ -132,11 +133,6 @@ def known_kinds(session: Session, query: Query) -> set[tuple[str, str]]:
         )
         if (row["api_group"], row["kind"]) not in query.skipped_kinds
     }
-
-
-def has_origin_rules(session: Session) -> bool:
-    """Before version 0.3, the history functions have no argument for the origin."""
-    return bool(session.value("SELECT to_regprocedure('store.history_start(text, text)')"))
 
 
 class Retention:

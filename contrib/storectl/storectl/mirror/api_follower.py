@@ -13,8 +13,7 @@ import psycopg2
 
 from storectl.database import connect, describe
 from storectl.errors import CommandError
-from storectl.etcd import MIRROR_RECORDS, shown
-from storectl.etcd_messages import prefix_end
+from storectl.etcd import shown
 from storectl.kube.client import Client
 from storectl.mirror.api_kinds import DEFINING, Kinds, is_wanted
 from storectl.mirror.api_reader import Reader
@@ -49,15 +48,6 @@ class ApiFollower:
         self.reported_at = 0.0
         self.versions: dict[str, str] = {}  # the written position of each kind
 
-    def check_destination(self) -> None:
-        prefix, hint = self.prefix, "Choose another --origin."
-        for key in self.target.keys_between(MIRROR_RECORDS, prefix_end(MIRROR_RECORDS)):
-            other = key.removeprefix(MIRROR_RECORDS).partition(b"\0")[0]
-            if other.startswith(prefix) or prefix.startswith(other):
-                raise CommandError(f"{shown(prefix)} overlaps the mirror of {shown(other)}", hint)
-        if self.target.call("KV/Range", key=prefix, range_end=prefix_end(prefix), limit=1).kvs:
-            raise CommandError(f"the store already has keys with the prefix {shown(prefix)}", hint)
-
     def check_resumption(self) -> None:
         """Without --relist, refuse what would overwrite or delete the copy."""
         state = self.target.state
@@ -80,7 +70,7 @@ class ApiFollower:
         if target.value:
             self.check_resumption()
         else:
-            self.check_destination()
+            self.target.check_unused()
             target.open_gap("initial copy")
         state = target.state
         state.owner, state.source_prefix = self.owner, API_SOURCE

@@ -13,7 +13,7 @@ import psycopg2
 
 from storectl.database import connect, describe, is_unavailable
 from storectl.errors import CommandError, Exit
-from storectl.etcd import MIRROR_RECORDS, Compacted, Etcd, shown
+from storectl.etcd import Compacted, Etcd, shown
 from storectl.etcd_messages import Message, delete, prefix_end, put
 from storectl.mirror import comparison, revisions
 from storectl.mirror.feed import Feed
@@ -96,15 +96,6 @@ class Follower:
             message = f"{self.source.url} has no keys with the prefix {shown(self.prefix)}"
             raise CommandError(message, "Set --prefix to the API server's --etcd-prefix.")
 
-    def check_destination(self) -> None:
-        prefix, hint = self.target.prefix, "Choose another --origin."
-        for key in self.target.keys_between(MIRROR_RECORDS, prefix_end(MIRROR_RECORDS)):
-            other = key.removeprefix(MIRROR_RECORDS).partition(b"\0")[0]
-            if other.startswith(prefix) or prefix.startswith(other):
-                raise CommandError(f"{shown(prefix)} overlaps the mirror of {shown(other)}", hint)
-        if self.target.call("KV/Range", key=prefix, range_end=prefix_end(prefix), limit=1).kvs:
-            raise CommandError(f"the store already has keys with the prefix {shown(prefix)}", hint)
-
     def check_source(self) -> None:
         """Refuse to resume from a revision that means something else to this source."""
         state, header = self.target.state, self.source.header(self.prefix)
@@ -125,7 +116,7 @@ class Follower:
         self.source.warn_of_other_prefixes(self.prefix)
         self.require_keys()
         if not self.target.value:
-            self.check_destination()
+            self.target.check_unused()
         elif not self.options.relist:
             self.check_source()
             if self.options.cutover and (message := self.regression()):

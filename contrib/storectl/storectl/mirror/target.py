@@ -165,6 +165,16 @@ class Target:
     def add_note(self, name: bytes, value: bytes) -> None:
         self.add([put(self.key + b"\0" + name, value=value)])
 
+    def check_unused(self) -> None:
+        """A new mirror must overwrite nothing."""
+        prefix, hint = self.prefix, "Choose another --origin."
+        for key in self.keys_between(MIRROR_RECORDS, prefix_end(MIRROR_RECORDS)):
+            other = key.removeprefix(MIRROR_RECORDS).partition(b"\0")[0]
+            if other.startswith(prefix) or prefix.startswith(other):
+                raise CommandError(f"{shown(prefix)} overlaps the mirror of {shown(other)}", hint)
+        if self.call("KV/Range", key=prefix, range_end=prefix_end(prefix), limit=1).kvs:
+            raise CommandError(f"the store already has keys with the prefix {shown(prefix)}", hint)
+
     def fits(self, count: int, size: int) -> bool:
         """Tell whether operations fit into one request, along with both checkpoints."""
         total, group = max(1024, 2 * self.max_ops), max(1, self.max_ops // 2)
