@@ -106,7 +106,7 @@ is(sql($node, q{SELECT bool_and(indisvalid) FROM pg_index}), 't', 'a long value 
 
 sql($node, q{SELECT put('store/mirror:/private/', '{"gap": "relist"}'::text)});
 hidden('the gaps of a mirror need access to its keys', 'private', 'store.mirror_gaps', 'scram');
-sql($node, q{SELECT etcd('KV/Put', ARRAY[pb(1, 'store/mirror:/private/\000kinds/pods/'::bytea)
+sql($node, q{SELECT etcd('KV/Put', ARRAY[pb(1, 'store/mirror:/private/\000kinds/pods/')
 	|| pb(2, '[["", "v1", "Pod"]]'::text)])});
 hidden('and so do its kinds', 'private', 'store.mirror_kinds', 'scram');
 

@@ -148,7 +148,7 @@ sql(q{SELECT put('/r/leases/kube-system/kube-controller-manager',
 refuses($state, [ @undelete, qw(pod/part -y --controllers-stopped) ], 1, qr/renewed its Lease/,
 	'a controller manager that is not stopped');
 
-sql(q{SELECT etcd('KV/Put', ARRAY[pb(1, 'store/mirror:/r/\000kinds/pods/'::bytea)
+sql(q{SELECT etcd('KV/Put', ARRAY[pb(1, 'store/mirror:/r/\000kinds/pods/')
 		|| pb(2, '[["", "v1", "Pod"]]'::text)]);
 	SELECT put('store/mirror:/r/', '{"phase": "following"}'::text)});
 refuses($state, [ @undelete, qw(svc/taken -y) ], 1, qr/is a mirror.*--kubeconfig/s, 'a mirror');
