@@ -64,8 +64,10 @@ DECLARE
 		sha256(convert_to(jsonb_build_array(kind, origin)::text, 'UTF8')), 'hex'), 32) END;
 	named text;
 BEGIN
-	IF num_nonnulls(kind, origin, except_kinds) = 0 OR max_size IS NULL THEN
-		RAISE 'arguments "kind" and "max_size" must not be null'
+	IF max_size IS NULL THEN
+		RAISE 'argument "max_size" must not be null' USING ERRCODE = 'null_value_not_allowed';
+	ELSIF num_nonnulls(kind, origin, except_kinds) = 0 THEN
+		RAISE 'one of the arguments "kind", "origin" and "except_kinds" is required'
 			USING ERRCODE = 'null_value_not_allowed',
 			HINT = 'For all kinds, also pass "origin", or "except_kinds", which may be empty.';
 	ELSIF kind IS NOT NULL AND except_kinds IS NOT NULL THEN

@@ -340,6 +340,18 @@ ledgers_omitted_kinds(List *ledgers, const char *origin, HistoryStart start, uin
 	return omitted;
 }
 
+/* Tell whether other ledgers reach further back than an account, for all kinds of its scope. */
+static bool
+is_made_up_for(List *ledgers, const RetentionScope *scope, const char *origin, HistoryStart own)
+{
+	if (start_in_origin(ledgers, scope->kind, origin, own).floor == own.floor)
+		return false;
+	Assert(own.floor > 0);
+	return scope->kind != NULL ||
+		list_difference(ledgers_omitted_kinds(ledgers, origin, own, own.floor - 1),
+						scope->except_kinds) == NIL;
+}
+
 /* A raised limit counts as the repair, although it brings nothing back.  So does another rule. */
 List *
 ledgers_shortfalls(List *ledgers, const RetentionRule *rule, TimestampTz now)
@@ -361,7 +373,7 @@ ledgers_shortfalls(List *ledgers, const RetentionRule *rule, TimestampTz now)
 
 			if (account->full_at_bytes >= rule->max_bytes &&
 				!retention_has_expired(rule, own.at, now) &&
-				start_in_origin(ledgers, rule->scope.kind, origin, own).floor == own.floor)
+				!is_made_up_for(ledgers, &rule->scope, origin, own))
 				accounts = lappend(accounts, account);
 		}
 	}

@@ -20,6 +20,7 @@ from storectl import cli
 from storectl.database import Session
 from storectl.errors import CommandError
 from storectl.etcd_messages import put
+from storectl.kube.discovery import Resource
 from storectl.kube.redaction import is_redacted
 from storectl.mirror import api, api_follower, api_kinds, api_reader
 from storectl.mirror.target import Target
@@ -250,7 +251,8 @@ class Faults(MirrorCase):
 class Guards(MirrorCase):
     def check_stale(self, refusals):
         self.server.end_watches(refusals)
-        self.until(lambda: self.gaps("until IS NULL") == ["stale widgets"] or self.deletions())
+        expected = ["stale widgets example com"]
+        self.until(lambda: self.gaps("until IS NULL") == expected or self.deletions())
         self.assertNotEqual(self.state(), "following")
         self.assertEqual(self.deletions(), 0)
 
@@ -308,6 +310,27 @@ class Guards(MirrorCase):
         self.check_equal()
         self.assertIn("new kind", self.gaps())
         self.assertEqual(self.copy("Event"), {})
+
+    def test_kind_that_appeared_unseen_has_a_gap_even_without_objects(self):
+        self.server.write("widgets", "first", None)
+        self.start("--skip-kinds=widgets")
+        self.follows()
+        self.start()
+        self.follows()
+        self.assertEqual(self.gaps(), ["initial copy", "new kind"])
+
+    def test_removed_mirror_keeps_its_gaps_and_can_start_again(self):
+        self.start()
+        self.follows()
+        self.kill()
+        Target(self.session, f"{self.origin}/".encode()).remove()
+        self.assertEqual((self.gaps(), self.state()), (["initial copy", "removed"], None))
+        self.start()
+        self.check_equal()
+
+    def test_plural_of_the_core_group_means_only_that(self):
+        kinds = [Resource(group, "v1", "S", "secrets", True, frozenset()) for group in ("", "a.b")]
+        self.assertEqual([api_kinds.matches(kind, ["secrets"]) for kind in kinds], [True, False])
 
     def test_other_cluster_is_refused(self):
         self.start()
@@ -389,7 +412,11 @@ class Guards(MirrorCase):
         self.start("--secret-values")
         self.follows()
         self.assertEqual(self.copy("Secret"), self.server.objects["secrets"])
+        self.server.refusals = {"/secrets": 403}
         self.start()
+        self.until(lambda: "secrets are stale" in self.log.getvalue())
+        self.assertNotIn("aHVudGVy", str(self.copy("Secret")))
+        self.server.refusals = {}
         self.follows()
         self.assertNotIn("aHVudGVy", str(self.copy("Secret")))
         self.assertNotEqual(self.copy("Secret")["s"]["data"], second["data"])  # no plain hash

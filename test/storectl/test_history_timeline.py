@@ -99,8 +99,10 @@ class Noise(unittest.TestCase):
 
     def test_owned_objects_can_matter(self):
         by_hand = {"managedFields": [{"manager": "kubectl", "subresource": "scale"}]}
+        disowned = {"managedFields": [{"fieldsV1": {"f:spec": {"f:selector": {}}}}]}
         for pair in (
             scaled("ReplicaSet/r", "Deployment/d", 3, 0, metadata=by_hand),
+            scaled("ReplicaSet/r", "Deployment/d", 3, 0, metadata=disowned),
             scaled("ReplicaSet/r", None, 3, 0),
             scaled("StatefulSet/s", "Cache/c", 3, 0),
             (None, state("Pod/bare")),

@@ -225,7 +225,10 @@ ok($node->poll_query_until('postgres', q{SELECT true FROM store.keys WHERE key =
 succeeds([qw(mirror --remove --origin=/red --yes)], 'and removed');
 sql(q{SELECT put('/green/b', 'x')});
 $second->finish;
-is(sql(q{SELECT count(*) FROM store.keys WHERE position('/red' IN key) > 0}), 0, 'completely');
+is(sql(q{SELECT count(*) FROM store.keys WHERE position('/red' IN key) > 0
+	AND encode(key, 'escape') !~ '^store/mirror:/red/.000[0-9]+$'}), 0, 'except for its gaps');
+is(sql(q{SELECT reason FROM store.mirror_gaps WHERE prefix = '/red/' ORDER BY revisions DESC
+	LIMIT 1}), 'removed', 'of which the last covers the deletions');
 
 # Cutover
 my @cutover = (@blue, qw(--cutover --yes --dsn=password=secret));

@@ -60,6 +60,7 @@ refuses($state, [qw(mirror --remove --yes --origin=/green)],
 refuses($state, [@remove], 5, qr/This deletes/, 'an unconfirmed removal');
 my $others = keys_of($node, '^(?!(store/mirror:)?/blue/)');
 succeeds([ @remove, '--yes' ], 'removal');
-is($state->(), $others, 'removal deletes the copy and its records, and no neighbor');
+is($state->() =~ s{^store/mirror:/blue/\\000\d+\|.*\n}{}mgr, $others,
+	'removal deletes the copy and its records except the gaps, and no neighbor');
 
 done_testing();

@@ -49,7 +49,8 @@ unlike(keys_of($node, '/namespaces/'), qr/deletionTimestamp/, 'the namespace is 
 unlike(slurp_file($node->logfile), qr/hunter2|68756e74657232/, 'values are not logged');
 
 sql(q{SELECT put('/r/namespaces/e', 'k8s:enc:aescbc:v1:key:x'), del('/r/namespaces/e')});
-refuses($state, [ @undelete, qw(ns/e -y) ], 1, qr/encrypted/, 'a deletion of unknown start');
+refuses($state, [ @undelete, qw(ns/e -y) ], 1, qr/encrypted.*Use --at with/s,
+	'a deletion of unknown start');
 
 # SQL resources, in a namespace that has no Namespace object
 sql(q{SELECT store.put(object('Note', 'bare', name)) FROM unnest('{m,n,o}'::text[]) AS name});

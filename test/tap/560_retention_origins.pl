@@ -123,6 +123,14 @@ disconnect($restored);
 $restored->stop;
 
 configure($node, 'store.history_retention', 0);
+sql($node, q{SELECT store.retain(NULL, '1 day', '10kB', except_kinds => '{}'),
+	store.retain(NULL, '1 day', origin => '/red', except_kinds => '{Lease}')});
+write_versions('/red', 'Role', 20);
+compacted();
+my $UNMET = q{SELECT unmet_origins FROM store.retention WHERE kind IS NULL AND origin IS NULL};
+like(sql($node, $UNMET), qr{/red}x, 'a rule with exceptions does not make up for one without');
+sql($node, q{SELECT store.retain(NULL, NULL, except_kinds => '{}'),
+	store.retain(NULL, NULL, origin => '/red')});
 sql($node, q{SELECT store.retain('Map', '1 day', '20kB')});
 like(sql($node, $HEALTH), qr/\AOK/x, 'raising the limit ends the warning');
 

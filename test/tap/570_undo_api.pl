@@ -80,6 +80,17 @@ Shop::await_pods($kubernetes, 'shop', 3);
 is_deeply(Shop::contents($kubernetes, 'shop'), $before,
 	'all is back, with owners, addresses and the volume, but not the Job or the revoked access');
 
+# A new claim has taken the name, while the data is still on the old volume.
+kubectl(qw(delete statefulset/db --cascade=foreground));
+kubectl(qw(create -f -), \<<'YAML');
+{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: data-db-0},
+  spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}
+YAML
+like(fails([ @undelete, qw(sts/db -y) ], 1, qr/would start without Pers/, 'a claim that is taken'),
+	qr/lacks the data of volume shop-disk/, 'the plan names the volume');
+kubectl(qw(delete pvc/data-db-0));
+succeeds([ @undelete, qw(sts/db -y --wait=1) ], 'the hint works');
+
 # One object with its dependents.  Meanwhile, another claim has taken the volume.
 kubectl(qw(delete gadget/g --cascade=foreground));
 kubectl(qw(patch pv/shop-disk -p), '{"spec": {"claimRef": {"name": "other", "uid": null}}}');

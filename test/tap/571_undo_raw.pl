@@ -155,6 +155,27 @@ refuses($state, [ @undelete, qw(svc/taken -y) ], 1, qr/is a mirror.*--kubeconfig
 fails([ @undelete, qw(ns/shop -o yaml) ], 1, qr/not mirrored: Secret.*--partial/s,
 	'a namespace whose Secrets were not mirrored');
 
+# An API mirror, which can miss changes, and record those of different kinds out of order.
+sql(<<"SQL");
+CREATE FUNCTION mirror(api text, kind text, name text, fields jsonb = '{}') RETURNS bigint
+RETURN put(concat_ws('/', '/m', lower(kind) || 's', nullif('shop', name), name),
+	object(kind, nullif('shop', name), name, fields, '{"resourceVersion": "7"}')
+	|| jsonb_build_object('apiVersion', api));
+SELECT mirror('v1', 'Namespace', 'shop'), mirror('$RBAC', 'RoleBinding', 'eve'),
+	mirror('batch/v1', 'Job', 'unseen'), mirror('v1', 'ConfigMap', 'twice'),
+	mirror('v1', 'Secret', 'join', '{"type": "bootstrap.kubernetes.io/token"}'),
+	mirror('a.b/v1', 'Run', 'ran', '{"status": {"finishedAt": "noon"}}');
+SELECT remove('join');
+SELECT del('/m/namespaces/shop'), remove('eve', 'twice', 'ran');
+SELECT mirror('v1', 'Namespace', 'shop'), mirror('v1', 'ConfigMap', 'twice'), remove('twice');
+SELECT store.barrier() AS gap \\gset
+SELECT remove('unseen');
+SELECT put('store/mirror:/m/\\0001', jsonb_build_object('gap', 'relist', 'gap_revision', :gap));
+SQL
+fails([ @undelete, qw(ns/shop --origin /m -o yaml) ], 0,
+	qr{: Run/ran;.*separately: RoleBinding/eve, Secret/join;.*mirror: Job/unseen;.*again: Config}s,
+	'what may have finished, been revoked, or deleted on purpose is left out');
+
 # revert
 my $CONTENT = q{SELECT object - 'metadata', labels, object #> '{metadata,finalizers}',
 	expires_at IS NOT NULL FROM store.resources WHERE name = 'db'};

@@ -130,11 +130,14 @@ def run(options: Namespace) -> Exit:
 def change(options: Namespace, name: str) -> None:
     """Remove or reopen a mirror."""
     from storectl.mirror import rollback
+    from storectl.mirror.follower import API_SOURCE
     from storectl.mirror.target import Conflict, Target
 
     target = Target(connect(options), options.destination)
     if not target.value:
         raise CommandError(f"there is no mirror of {name}", "See --status.")
+    if options.reopen and target.state.source_prefix == API_SOURCE:
+        raise CommandError(f"{name} is a mirror of an API server, which is never cut over")
     if options.reopen:
         rollback.reopen(target, options)
         report(options, {"reopened": name}, f"{name} is a mirror again; start it or cut it over")

@@ -34,7 +34,7 @@ from storectl.timeline import (
 )
 from storectl.undo import manifests
 from storectl.undo import options as shared
-from storectl.undo.cluster import Cluster, is_terminating
+from storectl.undo.cluster import Cluster, check_not_terminating, is_terminating
 from storectl.undo.selection import IS_TARGET, identity
 from storectl.undo.states import dig, entries
 from storectl.visibility import Visibility
@@ -162,8 +162,9 @@ def write(
     """
     for _ in range(ATTEMPTS):
         live = place.read()
-        if live is None or is_terminating(live):
+        if live is None:
             raise gone()
+        check_not_terminating(live)
         if seen and manifests.content(live) != manifests.content(seen):
             break
         with suppress(Changed):
@@ -188,6 +189,9 @@ def run(options: Namespace) -> Exit:
         raise not_live(session, target, options)
     if options.to.isascii() and options.to.isdigit():
         revision = int(options.to)
+        if revision > (newest := session.begin_reading()):
+            message = f"revision {revision} is beyond the store's newest, which is {newest}"
+            raise CommandError(message, 'Use one that "storectl history" shows.', Exit.USAGE)
     else:
         revision = revision_at(session, resolve_time(session, options.to), target.kind.name, origin)
     past = past_state(session, target, origin, revision)

@@ -143,6 +143,7 @@ def print_manifests(plan: list[State]) -> Exit:
 
 def create(creator: Creator, options: Namespace, *, is_partial: bool) -> Exit:
     plan = creator.plan
+    creator.check_prerequisites(partial=options.partial)
     problems, hints = omissions(plan)
     states = [state for state in plan if state.action == RESTORE]
     if options.dry_run or not (states or creator.uids):
@@ -163,7 +164,9 @@ def create(creator: Creator, options: Namespace, *, is_partial: bool) -> Exit:
         raise
     if untried := [state for state in states if state not in creator.uids]:
         progress(f"Not created: {listing(untried)}.")
-        hints.append("Repeat the command after correcting the cause, or add --exclude TYPE/NAME.")
+        hints.append("Correct the cause and repeat the command, or edit the output of -o yaml.")
+    if any("is not bound" in problem for problem in creator.problems):
+        hints.append("Binding can take a while. Repeat the command to check again.")
     if any("by its controller" in problem for problem in creator.problems):
         hints.append(
             "If that controller does not run, repeat the command with --include TYPE/NAME."
@@ -171,7 +174,9 @@ def create(creator: Creator, options: Namespace, *, is_partial: bool) -> Exit:
     if is_partial:
         problems.append("objects that this role cannot read were not restored")
     conclude(creator.problems + problems, hints)
-    progress(f"Restored {amount(len(creator.uids))}.")
+    earlier = len(creator.uids) - len(creator.created)
+    suffix = f", {earlier} of them in an earlier run" if earlier else ""
+    progress(f"Restored {amount(len(creator.uids))}{suffix}.")
     return Exit.OK
 
 

@@ -79,7 +79,10 @@ def is_derived(write: Write) -> bool:
 def is_routine(write: Write, difference: Difference) -> bool:
     kind, path = write.identity.kind, difference.path
     if (kind, path) == ("ReplicaSet", "spec.replicas"):
-        return is_child(write)
+        # The creator of a ReplicaSet loses the field when another client sets it.
+        entries = maps(field(write.after, "metadata", "managedFields"))
+        specs = maps([field(entry, "fieldsV1", "f:spec") for entry in entries])
+        return is_child(write) and all("f:replicas" in s for s in specs if "f:selector" in s)
     if kind == "Job" and path.startswith("metadata.labels"):
         # The API server gives a Job without labels those of its template at the next write.
         labels = field(write.after, "spec", "template", "metadata", "labels")
@@ -184,5 +187,7 @@ class Causes:
         if write.begins_deletion:
             return is_child(write) and self.explain_deletion(write)
         if write.type == "DELETED":
-            return is_child(write)
+            origin, _, kind, namespace, name = write.identity
+            is_default = (kind, name) in IN_EVERY_NAMESPACE and (origin, namespace) in self.gone
+            return is_child(write) or is_default
         return all(is_routine(write, difference) for difference in differences)

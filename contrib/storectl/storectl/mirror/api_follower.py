@@ -14,11 +14,22 @@ import psycopg2
 from storectl.database import connect, describe
 from storectl.errors import CommandError
 from storectl.etcd import shown
+from storectl.etcd_messages import put
 from storectl.kube.client import Client
+from storectl.kube.discovery import Resource
 from storectl.mirror.api_kinds import DEFINING, Kinds, is_wanted
+from storectl.mirror.api_objects import Redactor, Renderer, is_secret
 from storectl.mirror.api_reader import Reader
 from storectl.mirror.api_source import OtherCluster, Source, identify
-from storectl.mirror.api_target import ApiTarget, Change, Gap, Item, Removal
+from storectl.mirror.api_target import (
+    RESERVED_BYTES,
+    ApiTarget,
+    Change,
+    Gap,
+    Item,
+    Position,
+    Removal,
+)
 from storectl.mirror.follower import (
     API_SOURCE,
     DELAY_SECONDS,
@@ -63,6 +74,16 @@ class ApiFollower:
                 message = f"the copy has {name}, which --kinds or --skip-kinds leaves out"
                 raise CommandError(message, "Add --relist to delete them from the copy.")
 
+    def redact(self, resource: Resource) -> None:
+        """Remove stored values without the source's help: it may now forbid Secrets."""
+        target, pending = self.target, Position(resource, is_redacted=False)
+        renderer = Renderer(self.prefix, resource, target.max_bytes - RESERVED_BYTES, Redactor(()))
+        target.advance(Change(pending, gap=Gap("relist")))
+        for secret in target.objects(resource):
+            rendered = renderer.render(secret)
+            target.advance(Change(pending, put(rendered.key, value=rendered.value)))
+        target.advance(Change(replace(pending, is_redacted=True)))
+
     def claim(self) -> None:
         """Take the checkpoint over from any process that is still writing it."""
         target = self.target
@@ -76,7 +97,12 @@ class ApiFollower:
         state.owner, state.source_prefix = self.owner, API_SOURCE
         for position in target.positions().values():
             if not is_wanted(position.resource, self.options):
+                progress(f"deleting {position.resource} from the copy")
                 target.remove_kind(Removal(position.resource, Gap("removed kind")))
+            elif is_secret(position.resource) and not (
+                position.is_redacted or self.options.secret_values
+            ):
+                self.redact(position.resource)
             elif self.options.relist:
                 target.advance(Change(replace(position, version=""), gap=Gap("relist")))
         # Last, so that no position of one cluster is ever valid for another.
@@ -113,8 +139,8 @@ class ApiFollower:
             readers.append(reader)
             if reader.failures == 1:
                 self.kinds.rediscover.set()
-            if problem:
-                self.target.note_stale(reader.resource)
+        if stale := [reader.resource for reader in readers if reader.problem]:
+            self.target.note_stale(stale)
         return readers
 
     def step(self) -> None:

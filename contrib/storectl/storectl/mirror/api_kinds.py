@@ -1,6 +1,7 @@
 """Chooses the kinds to mirror, and runs the threads that read them."""
 
 import threading
+import time
 from argparse import Namespace
 from collections.abc import Callable
 from dataclasses import replace
@@ -10,6 +11,7 @@ from urllib.parse import quote
 from storectl.errors import CommandError
 from storectl.kube.client import ApiError, Client
 from storectl.kube.discovery import Resource, discover
+from storectl.manifest.kinds import BUILTIN, builtin_kind
 from storectl.mirror.api_objects import Entry, Redactor, Renderer, is_secret
 from storectl.mirror.api_reader import Reader, checked_response
 from storectl.mirror.api_source import Channel, Source, Stopped
@@ -25,12 +27,14 @@ OPTIONAL = {
 }
 # A change to one of these objects can add or remove kinds.
 DEFINING = ("CustomResourceDefinition", "APIService")
+CORE_PLURALS = {"endpoints"} | {builtin_kind("", entry).aliases[0] for entry in BUILTIN[""].split()}
 DISCOVERY_SECONDS = 30
 PROBE_SECONDS = 1
 
 
 def matches(resource: Resource, patterns: list[str]) -> bool:
-    names = resource.plural, str(resource)
+    """As in kubectl, "secrets" means those of the core group, and "deployments" any."""
+    names = {str(resource)} | ({resource.plural} - CORE_PLURALS)
     return any(fnmatchcase(name, pattern) for name in names for pattern in patterns)
 
 
@@ -69,6 +73,7 @@ class Kinds:
         self.redactor = Redactor(())
         self.rediscover = threading.Event()
         self.is_discovered = False  # the last discovery succeeded
+        self.discovered_at = 0.0
         self.complete = target.moment()  # when there was no kind without a reader
         self.problems: dict[str, str] = {}  # as last reported, by subject
         self.error: Exception | None = None  # has ended a thread, and must end the mirror
@@ -107,6 +112,7 @@ class Kinds:
             position = Position(resource, bool(redactor))
         renderer = Renderer(target.prefix, resource, target.max_bytes - RESERVED_BYTES, redactor)
         reader = Reader(self.source, self.queue, renderer, position, entries, self.complete)
+        reader.is_late = not self.is_discovered or self.source.failed_at > self.discovered_at
         self.readers = self.readers | {str(resource): reader}
         self.channel.sleep(0)  # stop() may have missed this reader
         self.threads[str(resource)] = self.spawn(reader.run)
@@ -154,7 +160,7 @@ class Kinds:
                 self.remove(name)
         for name in wanted.keys() - self.readers.keys():
             self.add(Position(wanted[name], False), None)
-        self.complete = began
+        self.complete, self.discovered_at = began, time.time()
 
     def confirms_removal(self, reader: Reader) -> bool:
         result = is_gone(self.source.client, reader.resource)

@@ -57,6 +57,7 @@ class Reader:
         self.channel, self.queue, self.renderer = Channel(source), queue, renderer
         self.resource, self.position = position.resource, position
         self.is_recorded = entries is not None  # the store has a position for this kind
+        self.is_late = False  # objects may have come and gone before the kind was discovered
         self.trusted = trusted  # when the copy was last known to be right
 
         self.lock = threading.Lock()  # protects the next four, and the position
@@ -126,6 +127,8 @@ class Reader:
             missing.discard(rendered.key)
             if self.entries.get(rendered.key) != rendered.entry():
                 self.write("", rendered.key, rendered)
+        if not self.is_recorded and (self.is_late or self.problem):
+            self.invalidate(Gap("new kind", self.trusted))
         for key in sorted(missing):
             self.write("", key)
         with self.lock:

@@ -149,10 +149,11 @@ class ApiTarget(Target):
             state.gap_revision = min(state.gap_revision, gap.since.revision)
             state.gap_since = min(state.gap_since, gap.since.time)
 
-    def note_stale(self, resource: Resource) -> None:
+    def note_stale(self, resources: list[Resource]) -> None:
         """Name the kind in the open gap.  The views expect up to 30 letters and spaces."""
         self.open_gap("stale")
-        self.state.gap = re.sub("[^a-z]", " ", f"stale {resource.plural}")[:30]
+        name = resources[0] if len(resources) == 1 else "kinds"
+        self.state.gap = re.sub("[^a-z]", " ", f"stale {name}")[:30].rstrip()
         self.state.synced_at = self.state.synced_at or self.now()  # its age means "stalled"
         self.state.revision = self.state.revision or 1
 

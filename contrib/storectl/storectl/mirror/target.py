@@ -141,7 +141,9 @@ class Target:
         try:
             self.state = Checkpoint(**json.loads(self.value or b"{}"))
         except (ValueError, TypeError):
-            raise CommandError(f"key {shown(self.key)} is not a mirror's checkpoint") from None
+            message = f"key {shown(self.key)} is not a mirror's checkpoint"
+            hint = "Delete that key with etcdctl. The keys under its prefix then become writable."
+            raise CommandError(message, hint) from None
         self.fall_behind()
 
     def contents(self, start: bytes = b"", end: bytes = b"") -> dict[bytes, Stored]:
@@ -169,7 +171,9 @@ class Target:
         """A new mirror must overwrite nothing."""
         prefix, hint = self.prefix, "Choose another --origin."
         for key in self.keys_between(MIRROR_RECORDS, prefix_end(MIRROR_RECORDS)):
-            other = key.removeprefix(MIRROR_RECORDS).partition(b"\0")[0]
+            other = key.removeprefix(MIRROR_RECORDS)
+            if b"\0" in other:
+                continue  # a gap, perhaps of a removed mirror
             if other.startswith(prefix) or prefix.startswith(other):
                 raise CommandError(f"{shown(prefix)} overlaps the mirror of {shown(other)}", hint)
         if self.call("KV/Range", key=prefix, range_end=prefix_end(prefix), limit=1).kvs:
@@ -271,9 +275,17 @@ class Target:
         self.state = replace(self.state, gap="", gap_revision=0, gap_since=0)
 
     def remove(self) -> None:
-        """Delete the mirror's records and, unless it was cut over, its keys."""
+        """Delete the mirror's records and, unless it was cut over, its keys.
+
+        The history outlives them, and then shows deletions that the source never had.  So the gaps,
+        whose names are numbers, stay, and another one covers the removal.
+        """
         ops = [delete(self.key, self.key + b"\1")]
         if self.state.phase != "finished":
+            self.open_gap("removed")
+            gap = b"%s\0%d" % (self.key, self.state.gap_revision)
+            ops = [delete(self.key), delete(self.key + b"\0:", self.key + b"\1")]
+            ops.append(put(gap, value=self.encoded_state()))
             ops.append(delete(self.prefix, prefix_end(self.prefix)))
         self.enqueue(ops)
         self.flush()

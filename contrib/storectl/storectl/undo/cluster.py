@@ -39,6 +39,14 @@ def is_terminating(value: Object | None) -> bool:
     return bool(dig(value, "metadata", "deletionTimestamp"))
 
 
+def check_not_terminating(value: Object) -> None:
+    if is_terminating(value):
+        finalizers = dig(value, "metadata", "finalizers") or dig(value, "spec", "finalizers") or []
+        reason = f", and waits for {', '.join(map(str, finalizers))}" if finalizers else ""
+        message = f"{value['kind']}/{value['metadata']['name']} is terminating{reason}"
+        raise CommandError(message, "A deletion cannot be stopped. Undelete it when it is gone.")
+
+
 class Cluster:
     def __init__(self, options: Namespace) -> None:
         self.client = Client(options.kubeconfig, options.context)

@@ -9,7 +9,7 @@ from storectl.kube.discovery import discover
 from storectl.manifest.kinds import DEFINITION
 from storectl.output import printable, progress, warn
 from storectl.timeline import Target, first_revision
-from storectl.undo.cluster import Cluster
+from storectl.undo.cluster import Cluster, check_not_terminating
 from storectl.undo.selection import IS_TARGET, NAMESPACE, Selection, identity
 from storectl.undo.states import can_read, dig, listing
 from storectl.visibility import Scope, Visibility
@@ -34,10 +34,6 @@ RULES = """
     WHERE coalesce(to_jsonb(r) ->> 'origin', %(origin)s) = %(origin)s ORDER BY kind
 """
 MIRRORED = "SELECT api_group, kind FROM store.mirror_kinds WHERE prefix = %s || '/'"
-GAPS = """
-    SELECT string_agg(DISTINCT reason, ', ') FROM store.mirror_gaps
-    WHERE revisions && int8range(%s, NULL) AND starts_with(%s || '/', prefix)
-"""
 
 
 def require(message: str, hint: str, *, partial: bool) -> None:
@@ -51,7 +47,8 @@ def wait_for_copy(
 ) -> None:
     """A mirror that lags would give an older deletion, or a part of one."""
     kind = target.kind
-    if cluster.get(f"{kind.group}/", kind.name, target.namespace, target.name):
+    if live := cluster.get(f"{kind.group}/", kind.name, target.namespace, target.name):
+        check_not_terminating(live)
         return
     parameters = identity(target) | {
         "origin": origin,
@@ -114,7 +111,7 @@ def check(
             warn(f"dependents may be missing, because {message}")
     if lacks:
         require("\n".join(lacks), "Use --partial to restore what is left.", partial=partial)
-    if reasons := session.value(GAPS, found.moment + 1, found.origin):
+    if reasons := ", ".join(sorted({gap["reason"] for gap in found.gaps})):
         risk = "objects can be missing or outdated"
         warn(f"the mirror has a gap since that time ({reasons}); {risk}")
 

@@ -20,7 +20,7 @@ from storectl.undo.cluster import MERGE, WRITE, Cluster, in_parallel, is_termina
 from storectl.undo.manifests import ANNOTATIONS, PREVIOUS_UID, assign
 from storectl.undo.rules import ACCOUNT, CLAIM, LEFT, SECRET, is_builtin_owner, is_token
 from storectl.undo.selection import NAMESPACE
-from storectl.undo.states import EXISTS, RBAC, RESTORE, State, dig, entries
+from storectl.undo.states import EXISTS, RBAC, RESTORE, State, dig, entries, listing
 from storectl.undo.volumes import Binding
 
 CANNOT = "cannot: "
@@ -77,6 +77,7 @@ class Creator:
         self.bindings: dict[State, Binding] = {}
         self.uids: dict[State, str] = {}  # of what this run or an earlier one has created
         self.created: list[State] = []
+        self.different: list[State] = []  # live namesakes with other content
         self.problems: list[str] = []
         self.namespaces: dict[str, Object | None] = {}
 
@@ -105,6 +106,18 @@ class Creator:
             return "its namespace does not exist"
         return "its namespace is terminating" if is_terminating(self.namespaces[name]) else None
 
+    def compare(self, state: State, live: Object) -> str:
+        """Return the action for an object whose name is taken."""
+        volume = dig(state.object, "spec", "volumeName") if state.type == CLAIM else None
+        if volume and volume != dig(live, "spec", "volumeName"):
+            binding = Binding(self.cluster, state)
+            if binding.is_hidden or not binding.obstacle():
+                advice = "delete the new claim, and repeat the command"
+                return f"{CANNOT}a new claim lacks the data of volume {volume}; {advice}"
+        if not limitation(state) and manifests.content(live) != manifests.content(state.object):
+            self.different.append(state)
+        return EXISTS
+
     def decide(self, state: State) -> None:
         if is_default_account(state) and not is_customized(state.object):
             state.action = LEFT
@@ -121,7 +134,7 @@ class Creator:
         elif live and state.uid and dig(live, *ANNOTATIONS, PREVIOUS_UID) == state.uid:
             state.action, self.uids[state] = EARLIER, live["metadata"]["uid"]
         elif live and (not is_default_account(state) or is_customized(live)):
-            state.action = EXISTS
+            state.action = self.compare(state, live)
         elif reason := limitation(state):
             state.action = reason
         elif not (self.resource(state) or self.is_pending(DEFINITION)):
@@ -138,6 +151,9 @@ class Creator:
         wanted = [state for state in self.plan if state.action == RESTORE]
         for part in wanted[:1], wanted[1:]:
             in_parallel(self.decide, part)
+        if self.different:
+            hint = 'see "storectl revert"'
+            warn(f"these exist, but with other content: {listing(self.different)}; {hint}")
         for state in wanted:
             resource = self.resource(state) if state.action == RESTORE else None
             if resource and resource.version != state.version:
@@ -146,6 +162,20 @@ class Creator:
                 if obstacle := binding.obstacle():
                     warn(f"{state} will not have its data: volume {binding.name} {obstacle}")
                     del self.bindings[state]
+
+    def check_prerequisites(self, *, partial: bool) -> None:
+        """A workload would initialize a claim, or an operator a Secret, that is missing."""
+        if not any(
+            s.action.startswith(RESTORE) and stage(s) in (WORKLOADS, CUSTOM) for s in self.plan
+        ):
+            return
+        kinds = (CLAIM,) if partial else (CLAIM, SECRET)
+        if missing := [s for s in self.plan if s.type in kinds and s.action.startswith(CANNOT)]:
+            hint = "Correct what the plan says, or accept the loss with --exclude TYPE[/NAME]."
+            if any(state.action == ENCRYPTED for state in missing):
+                hint = "First run the command with --kind Secret and no --kubeconfig."
+            message = f"workloads would start without {listing(missing)}; nothing was restored"
+            raise CommandError(message, hint)
 
     def manifest(self, state: State, resource: Resource) -> Object:
         manifest = manifests.fresh(state.object) | {"apiVersion": resource.api_version}

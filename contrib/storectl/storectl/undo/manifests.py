@@ -130,7 +130,10 @@ def reverted(past: Object, live: Object) -> Object:
     result = deepcopy(past) | {"metadata": deepcopy(live["metadata"])}
     for name in "labels", "annotations":
         assign(result, ("metadata", name), dig(past, "metadata", name))
-    for path in [("status",), *assigned(live), *ALLOCATED.get(type_of(live), [])]:
+    # Whether a Service is headless is the user's choice.
+    is_headless = "None" in (dig(state, "spec", "clusterIP") for state in (past, live))
+    allocated = [] if is_headless else ALLOCATED.get(type_of(live), [])
+    for path in [("status",), *assigned(live), *allocated]:
         assign(result, path, dig(live, *path))
     return result
 

@@ -2,6 +2,7 @@
 
 from argparse import Namespace
 from dataclasses import dataclass
+from datetime import timedelta
 
 from storectl.errors import CommandError, Exit
 from storectl.manifest.kinds import BUILTIN, DEFINITION, Catalog
@@ -13,14 +14,27 @@ from storectl.undo.states import EXISTS, RBAC, RESTORE, State, dig, entries, lis
 FILTERED = "skip: filtered out"
 FINISHED = "skip: finished"
 REVOKED = "skip: revoked separately"
+UNCERTAIN = "skip: deleted during a gap of the mirror"
+DELETED_AGAIN = "skip: deleted again later"
 OWNER_SKIPPED = "skip: its owner is not restored"
 LEFT = "leave to its controller"
+ON_REQUEST = {
+    FINISHED: "what has finished, and would run again",
+    REVOKED: "access that was revoked separately",
+    UNCERTAIN: "what may have finished or been revoked during a gap of the mirror",
+    DELETED_AGAIN: "what came back, and was deleted again",
+}
 
 JOB = ("batch", "Job")
 CLAIM = ("", "PersistentVolumeClaim")
 SECRET = ("", "Secret")
 ACCOUNT = ("", "ServiceAccount")
 TOKEN_TYPE = "kubernetes.io/service-account-token"
+CREDENTIAL_TYPES = (TOKEN_TYPE, "bootstrap.kubernetes.io/token")
+# The namespace controller waits 5 s before it deletes anything.
+NAMESPACE_DELAY = timedelta(seconds=2)
+# In the status of custom resources that run once, such as those of Tekton, Velero and Argo.
+COMPLETION_FIELDS = ("completionTime", "completionTimestamp", "finishedAt")
 JOB_ENDS = ("Complete", "Failed", "SuccessCriteriaMet", "FailureTarget")
 
 
@@ -77,6 +91,13 @@ def is_finished(state: State) -> bool:
     return any(c.get("type") in JOB_ENDS and c.get("status") == "True" for c in conditions)
 
 
+def has_completed(state: State) -> bool:
+    """A custom resource would run again too, once it has lost its status."""
+    status = state.final_status if state.group not in BUILTIN else None
+    conditions = [(c.get("type"), c.get("status")) for c in entries(status, "conditions")]
+    return ("Complete", "True") in conditions or any(dig(status, f) for f in COMPLETION_FIELDS)
+
+
 def is_token(state: State) -> bool:
     return state.type == SECRET and state.object.get("type") == TOKEN_TYPE
 
@@ -88,6 +109,7 @@ def is_builtin_owner(reference: dict[str, object]) -> bool:
 class Rules:
     def __init__(self, selection: Selection, *, as_new: bool) -> None:
         self.root = selection.root
+        self.gaps = [gap["revisions"] for gap in selection.gaps]
         self.as_new = as_new
         self.by_uid = {state.uid: state for state in selection.states if state.uid}
         self.decided: set[State] = set()
@@ -105,10 +127,22 @@ class Rules:
         causes = [*filter(None, [self.root]), *self.owners(state)]
         return not any(cause.began <= state.began for cause in causes)
 
-    def is_revoked(self, state: State) -> bool:
+    def gives_access(self, state: State) -> bool:
+        is_credential = state.type == SECRET and state.object.get("type") in CREDENTIAL_TYPES
         # With its old uid, a ServiceAccount's tokens would be valid again.
-        is_credential = not self.as_new and (state.type == ACCOUNT or is_token(state))
-        return (state.group == RBAC or is_credential) and self.is_early(state)
+        return state.group == RBAC or is_credential or (state.type == ACCOUNT and not self.as_new)
+
+    def is_revoked(self, state: State) -> bool:
+        """An API mirror can record close changes of different kinds in the wrong order."""
+        root = self.root if state.is_mirrored and not state.owners else None
+        if root and root.type == NAMESPACE and state.began_at < root.began_at + NAMESPACE_DELAY:
+            return True
+        return self.is_early(state)
+
+    def is_uncertain(self, state: State) -> bool:
+        """A gap can hide that a Job has finished, or that access was revoked."""
+        is_risky = state.type in (JOB, ("", "Pod")) or self.gives_access(state)
+        return is_risky and any(state.began in gap for gap in self.gaps)
 
     def is_generated(self, state: State) -> bool:
         """Tell whether a controller will create the object again, or one in its place."""
@@ -132,15 +166,23 @@ class Rules:
             return "skip: terminating throughout the history"
         if state.is_named:
             return RESTORE
-        if is_finished(state):
+        if is_finished(state) or (self.as_new and has_completed(state)):
             return FINISHED
         owners = self.owners(state)
-        skipped = [owner.action in (FINISHED, REVOKED, OWNER_SKIPPED) for owner in owners]
+        skipped = [owner.action in (*ON_REQUEST, OWNER_SKIPPED) for owner in owners]
         if owners and all(skipped) and len(owners) == len(state.owners) and state.type != CLAIM:
             return OWNER_SKIPPED
         if self.as_new and self.is_generated(state):
             return LEFT
-        return REVOKED if self.is_revoked(state) else RESTORE
+        if self.is_uncertain(state):
+            return UNCERTAIN
+        if (
+            self.as_new
+            and state.is_deleted_again
+            and not (self.root and self.root.is_deleted_again)
+        ):
+            return DELETED_AGAIN
+        return REVOKED if self.gives_access(state) and self.is_revoked(state) else RESTORE
 
     def decide(self, state: State) -> None:
         """Owners come first.  In a cycle, the first one counts as restored meanwhile."""
@@ -194,10 +236,9 @@ def explain(selection: Selection, plan: list[State]) -> None:
     """Point out the decisions that the user may want to override."""
     restored = [state for state in plan if state.action == RESTORE]
     hint = "to restore one anyway, add --include TYPE/NAME"
-    if states := [state for state in plan if state.action == FINISHED]:
-        warn(f"leaving out what has finished, and would run again: {listing(states)}; {hint}")
-    if states := [state for state in plan if state.action == REVOKED]:
-        warn(f"leaving out access that was revoked separately: {listing(states)}; {hint}")
+    for action, description in ON_REQUEST.items():
+        if states := [state for state in plan if state.action == action]:
+            warn(f"leaving out {description}: {listing(states)}; {hint}")
     if states := [state for state in restored if state.began <= selection.moment]:
         hint = "to leave them out, use --exclude or --at"
         warn(f"including what was deleted shortly before: {listing(states)}; {hint}")

@@ -4,12 +4,12 @@ from argparse import Namespace
 from dataclasses import dataclass, replace
 from datetime import timedelta
 
-from storectl.database import Session
+from storectl.database import Row, Session
 from storectl.errors import CommandError
 from storectl.manifest.kinds import DEFINITION
 from storectl.output import warn
 from storectl.timeline import Target, resolve_time, revision_at
-from storectl.undo.states import KEYS, RESOURCES, History, Period, State, can_read, dig
+from storectl.undo.states import KEYS, RESOURCES, History, Period, State, can_read, dig, entries
 from storectl.visibility import Visibility
 
 NAMESPACE = ("", "Namespace")
@@ -21,6 +21,11 @@ IS_TARGET = """api_group = %(group)s AND kind = ANY (%(kinds)s) AND name = %(nam
     AND coalesce(namespace, '') = %(namespace)s"""
 IS_DEPENDENT = """(%(namespace)s = '' OR namespace = %(namespace)s) AND kind <> 'Event'
     AND jsonb_path_query_array(object, '$.metadata.ownerReferences[*].uid') ?| %(uids)s"""
+IS_CLAIM = "(api_group, kind, namespace) = ('', 'PersistentVolumeClaim', %(namespace)s)"
+GAPS = """
+    SELECT reason, revisions FROM store.mirror_gaps
+    WHERE revisions && int8range(%s, NULL) AND starts_with(%s || '/', prefix)
+"""
 
 
 @dataclass
@@ -29,6 +34,7 @@ class Selection:
     states: list[State]
     root: State | None  # the target, unless only the contents of a live namespace are wanted
     moment: int  # the revision to return to
+    gaps: list[Row]  # of the origin's mirror since then
 
 
 def identity(target: Target) -> dict[str, object]:
@@ -115,6 +121,18 @@ def dependents(
     return found
 
 
+def claims(history: History, states: list[State], period: Period) -> list[State]:
+    """A StatefulSet need not own its claims, but would replace missing ones by empty ones."""
+    known, found = {state.uid for state in states}, []
+    for owner in (state for state in states if state.type == ("apps", "StatefulSet")):
+        templates = entries(owner.object, "spec", "volumeClaimTemplates")
+        names = {f"{dig(template, 'metadata', 'name')}-{owner.name}" for template in templates}
+        for state in history.deletions(period, IS_CLAIM, namespace=owner.namespace):
+            if state.name.rpartition("-")[0] in names and state.uid not in known:
+                found.append(state)
+    return found
+
+
 def select(history: History, target: Target, at: str | None, *, as_new: bool) -> Selection:
     """With as_new, the objects will get new uids from an API server."""
     root, period = find_root(history, target, at)
@@ -124,6 +142,8 @@ def select(history: History, target: Target, at: str | None, *, as_new: bool) ->
     states = [*filter(None, [root]), *contents(history, target, root, period)]
     if as_new and root and root.type != NAMESPACE:
         states += dependents(history, states, period, target.namespace)
+        states += claims(history, states, period)
     if root:
         root.is_named = True
-    return Selection(history.origin, states, root, period.moment)
+    gaps = history.session.rows(GAPS, period.moment + 1, history.origin)
+    return Selection(history.origin, states, root, period.moment, gaps)

@@ -50,6 +50,7 @@ class State:
     final_status: Any
     is_leased: bool
     is_live: bool  # the store has an object of this name
+    is_deleted_again: bool  # a later object of this name was deleted too
     is_selected: bool  # by the label selector
     action: str = RESTORE
     is_named: bool = False  # on the command line
@@ -79,6 +80,11 @@ class State:
     @property
     def controller(self) -> Object | None:
         return next((owner for owner in self.owners if owner.get("controller") is True), None)
+
+    @property
+    def is_mirrored(self) -> bool:
+        """An API server stores no resourceVersion, but an API mirror does."""
+        return self.origin != "sql" and bool(dig(self.object, "metadata", "resourceVersion"))
 
     @property
     def is_unreadable(self) -> bool:
@@ -147,7 +153,9 @@ DELETIONS = """
         i.ordinal, coalesce(i.size, 0) AS size, i.encryption,
         coalesce(b.revision, d.revision) AS began, coalesce(b.at, d.at) AS began_at,
         d.revision AS deleted, d.object -> 'status' AS final_status, d.is_leased,
-        EXISTS (SELECT FROM {live} WHERE {same_name}) AS is_live, {selected} AS is_selected
+        EXISTS (SELECT FROM {live} WHERE {same_name}) AS is_live, {selected} AS is_selected,
+        EXISTS (SELECT FROM {events} AS e WHERE {same_name} AND deleted AND revision > d.revision)
+            AS is_deleted_again
     FROM (SELECT DISTINCT ON ({identity}) d.*, past.existed
         FROM {events} AS d, LATERAL (SELECT EXISTS (SELECT FROM {events} AS e
             WHERE {same_name} AND life = d.life AND state <= %(moment)s AND revision > %(moment)s)
