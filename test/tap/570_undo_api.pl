@@ -89,7 +89,8 @@ YAML
 like(fails([ @undelete, qw(sts/db -y) ], 1, qr/would start without Pers/, 'a claim that is taken'),
 	qr/lacks the data of volume shop-disk/, 'the plan names the volume');
 kubectl(qw(delete pvc/data-db-0));
-succeeds([ @undelete, qw(sts/db -y --wait=1) ], 'the hint works');
+succeeds([ @undelete, qw(sts/db -y --wait=2) ], 'without the new claim');
+is(field('pvc/data-db-0', '.spec.volumeName'), 'shop-disk', 'the old one comes back');
 
 # One object with its dependents.  Meanwhile, another claim has taken the volume.
 kubectl(qw(delete gadget/g --cascade=foreground));

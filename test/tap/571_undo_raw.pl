@@ -159,7 +159,8 @@ fails([ @undelete, qw(ns/shop -o yaml) ], 1, qr/not mirrored: Secret.*--partial/
 sql(<<"SQL");
 CREATE FUNCTION mirror(api text, kind text, name text, fields jsonb = '{}') RETURNS bigint
 RETURN put(concat_ws('/', '/m', lower(kind) || 's', nullif('shop', name), name),
-	object(kind, nullif('shop', name), name, fields, '{"resourceVersion": "7"}')
+	object(kind, nullif('shop', name), name, fields,
+		'{"resourceVersion": "7", "uid": "u", "annotations": {"undelete.store/previous-uid": "u"}}')
 	|| jsonb_build_object('apiVersion', api));
 SELECT mirror('v1', 'Namespace', 'shop'), mirror('$RBAC', 'RoleBinding', 'eve'),
 	mirror('batch/v1', 'Job', 'unseen'), mirror('v1', 'ConfigMap', 'twice'),

@@ -7,6 +7,7 @@ place before its controller could make an empty one, and no reference ever dangl
 import time
 from collections.abc import Iterator
 from copy import deepcopy
+from datetime import timedelta
 from itertools import groupby
 
 from storectl.errors import CommandError, Exit
@@ -17,10 +18,10 @@ from storectl.manifest.kinds import BUILTIN, DEFINITION
 from storectl.output import wait_for, warn
 from storectl.undo import manifests
 from storectl.undo.cluster import MERGE, WRITE, Cluster, in_parallel, is_terminating
-from storectl.undo.manifests import ANNOTATIONS, PREVIOUS_UID, assign
+from storectl.undo.manifests import ANNOTATIONS, assign
 from storectl.undo.rules import ACCOUNT, CLAIM, LEFT, SECRET, is_builtin_owner, is_token
 from storectl.undo.selection import NAMESPACE
-from storectl.undo.states import EXISTS, RBAC, RESTORE, State, dig, entries, listing
+from storectl.undo.states import EXISTS, PREVIOUS_UID, RBAC, RESTORE, State, dig, entries, listing
 from storectl.undo.volumes import Binding
 
 CANNOT = "cannot: "
@@ -113,6 +114,8 @@ class Creator:
             binding = Binding(self.cluster, state)
             if binding.is_hidden or not binding.obstacle():
                 advice = "delete the new claim, and repeat the command"
+                if state is self.plan[0]:  # or its last deletion would be that of the new claim
+                    advice += f" with --at {(state.began_at - timedelta.resolution).isoformat()}"
                 return f"{CANNOT}a new claim lacks the data of volume {volume}; {advice}"
         if not limitation(state) and manifests.content(live) != manifests.content(state.object):
             self.different.append(state)

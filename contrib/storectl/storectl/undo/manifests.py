@@ -5,12 +5,9 @@ from typing import Any
 
 from storectl.kube.client import Object
 from storectl.undo.rules import TOKEN_TYPE
-from storectl.undo.states import dig, entries
+from storectl.undo.states import PREVIOUS_UID, dig, entries
 
 Path = tuple[str, ...]
-
-# Marks what undelete has created, so that a repeated run can finish it.
-PREVIOUS_UID = "undelete.store/previous-uid"
 
 # Finalizers are the user's too, except those that the control plane adds again.
 USERS_METADATA = ("name", "namespace", "labels", "annotations", "finalizers")

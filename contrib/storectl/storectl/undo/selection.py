@@ -123,12 +123,14 @@ def dependents(
 
 def claims(history: History, states: list[State], period: Period) -> list[State]:
     """A StatefulSet need not own its claims, but would replace missing ones by empty ones."""
-    known, found = {state.uid for state in states}, []
+    known, found = {(s.kind, s.namespace, s.name) for s in states}, []
+    period = replace(period, after=period.moment, before=period.moment)  # not a later, empty one
     for owner in (state for state in states if state.type == ("apps", "StatefulSet")):
         templates = entries(owner.object, "spec", "volumeClaimTemplates")
         names = {f"{dig(template, 'metadata', 'name')}-{owner.name}" for template in templates}
         for state in history.deletions(period, IS_CLAIM, namespace=owner.namespace):
-            if state.name.rpartition("-")[0] in names and state.uid not in known:
+            is_known = (state.kind, state.namespace, state.name) in known
+            if state.name.rpartition("-")[0] in names and not is_known:
                 found.append(state)
     return found
 

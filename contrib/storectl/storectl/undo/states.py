@@ -11,6 +11,8 @@ from storectl.output import printable
 
 NEVER = 2**63 - 1  # a revision
 RBAC = "rbac.authorization.k8s.io"
+# Marks what undelete has created, so that a repeated run can finish it.
+PREVIOUS_UID = "undelete.store/previous-uid"
 RESTORE = "restore"
 EXISTS = "skip: exists"
 
@@ -50,7 +52,7 @@ class State:
     final_status: Any
     is_leased: bool
     is_live: bool  # the store has an object of this name
-    is_deleted_again: bool  # a later object of this name was deleted too
+    is_deleted_again: bool  # after it had been restored
     is_selected: bool  # by the label selector
     action: str = RESTORE
     is_named: bool = False  # on the command line
@@ -154,8 +156,9 @@ DELETIONS = """
         coalesce(b.revision, d.revision) AS began, coalesce(b.at, d.at) AS began_at,
         d.revision AS deleted, d.object -> 'status' AS final_status, d.is_leased,
         EXISTS (SELECT FROM {live} WHERE {same_name}) AS is_live, {selected} AS is_selected,
-        EXISTS (SELECT FROM {events} AS e WHERE {same_name} AND deleted AND revision > d.revision)
-            AS is_deleted_again
+        EXISTS (SELECT FROM {events} AS e WHERE {same_name} AND deleted AND revision > d.revision
+            AND object -> 'metadata' -> 'annotations' -> %(mark)s = d.object -> 'metadata' -> 'uid'
+        ) AS is_deleted_again
     FROM (SELECT DISTINCT ON ({identity}) d.*, past.existed
         FROM {events} AS d, LATERAL (SELECT EXISTS (SELECT FROM {events} AS e
             WHERE {same_name} AND life = d.life AND state <= %(moment)s AND revision > %(moment)s)
@@ -200,7 +203,12 @@ class History:
         self.session = session
         self.origin = origin
         self.source = RESOURCES if origin == "sql" else KEYS
-        self.parameters = {"origin": origin, "selector": selector, "named": named}
+        self.parameters = {
+            "origin": origin,
+            "selector": selector,
+            "named": named,
+            "mark": PREVIOUS_UID,
+        }
 
     def deletions(self, period: Period, condition: str, **parameters: object) -> list[State]:
         parts = vars(self.source).copy()
