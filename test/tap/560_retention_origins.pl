@@ -98,7 +98,7 @@ for my $function (qw(objects_at changes))
 	  for '', q{, origin => '/blue'};
 }
 configure($node, 'store.history_retention', -1);
-write_versions('/green', $_, 1) for qw(Pod Role);
+write_versions('/green', $_, 2) for qw(Pod Role);
 is(sql($node, "SELECT DISTINCT kind FROM store.changes('$early', origin => '/green') ORDER BY 1"),
 	"Map\nRole", 'a period has all changes of a kind, or none');
 is(($node->psql('postgres', "$KINDS(now(), origin => '/green')"))[2],

@@ -24,11 +24,18 @@ from psycopg2.extensions import AsIs
 from storectl import arguments
 from storectl.database import Row, Session, connect
 from storectl.errors import CommandError, Exit
-from storectl.history import coverage, page, report, text
+from storectl.history import page, report, text
 from storectl.history.query import Query, Selection, bind
 from storectl.history.text import BOLD, GREEN, PLAIN, RED
 from storectl.output import print_document, print_json, print_line, progress, warn
-from storectl.timeline import TIME_HELP, HistoryCatalog, Target, resolve_target, resolve_time
+from storectl.timeline import (
+    TIME_HELP,
+    HistoryCatalog,
+    Target,
+    has_origin_rules,
+    resolve_target,
+    resolve_time,
+)
 from storectl.visibility import Visibility
 
 DEFAULT_LIMIT = 100_000
@@ -128,7 +135,7 @@ def show_fields(session: Session, options: Namespace) -> None:
     # The plural has its own retention, which matters only if the kind is stored encrypted.
     kinds = [k for k in target.stored_kinds if k == target.kind.name or has_keys(session, k)]
     start = AsIs("store.history_start(k)")
-    if coverage.has_origin_rules(session):
+    if has_origin_rules(session):
         start = bind(session, "store.history_start(k, %(origin)s)", origin=options.origin)
     changes = session.rows(
         CHANGES,
