@@ -24,10 +24,11 @@ from storectl.timeline import (
     resolve_target,
     resolve_time,
 )
-from storectl.undo import completeness, creation, hazards, manifests, raw, rules, selection
+from storectl.undo import api_plan, completeness, hazards, manifests, raw, rules, selection
 from storectl.undo import options as shared
+from storectl.undo.api_plan import CANNOT, ENCRYPTED
 from storectl.undo.cluster import Cluster
-from storectl.undo.creation import CANNOT, ENCRYPTED, Creator
+from storectl.undo.creation import Creator
 from storectl.undo.states import RESTORE, History, State, amount, listing
 
 PLAN_COLUMNS = ("kind", "namespace", "name", "revision", "action")
@@ -132,8 +133,8 @@ def conclude(problems: list[str], hints: list[str], code: Exit = Exit.DEGRADED) 
 def print_manifests(plan: list[State]) -> Exit:
     for state in plan:
         if state.action == RESTORE:
-            state.action = creation.limitation(state) or RESTORE
-    states = sorted((state for state in plan if state.action == RESTORE), key=creation.stage)
+            state.action = api_plan.limitation(state) or RESTORE
+    states = sorted((state for state in plan if state.action == RESTORE), key=api_plan.stage)
     if claims := [state for state in states if state.type == rules.CLAIM]:
         hint = "remove spec.claimRef.uid from their PersistentVolumes"
         warn(f"to bind {listing(claims)} to retained volumes, {hint}")
@@ -168,9 +169,7 @@ def create(creator: Creator, options: Namespace, *, is_partial: bool) -> Exit:
     if any("is not bound" in problem for problem in creator.problems):
         hints.append("Binding can take a while. Repeat the command to check again.")
     if any("by its controller" in problem for problem in creator.problems):
-        hints.append(
-            "If that controller does not run, repeat the command with --include TYPE/NAME."
-        )
+        hints.append("If that controller does not run, repeat with --include TYPE/NAME.")
     if is_partial:
         problems.append("objects that this role cannot read were not restored")
     conclude(creator.problems + problems, hints)
