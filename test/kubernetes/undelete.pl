@@ -98,7 +98,8 @@ $kubernetes->kubectl(qw(create deployment web --image=app:1 -n sealed));
 $kubernetes->kubectl(qw(delete namespace sealed));
 
 my @undelete = (qw(undelete namespace/sealed --yes --origin /registry), as_role('copier'));
-fails([ @undelete, @api, '--dry-run' ], 1, qr/encrypted.*--kind Secret/s, 'the API alone fails');
+fails([ @undelete, @api, '--dry-run' ], 1, qr/without Secret.*--kind Secret/s,
+	'the API alone fails');
 succeeds([ @undelete, qw(--kind secret) ], 'the raw path restores the Secret');
 succeeds([ @undelete, @api ], 'and the API server the rest');
 is($kubernetes->get(qw(secret/db -n sealed))->{data}{password}, b64('hunter2'), 'it is readable');
