@@ -76,7 +76,7 @@ isnt(field('pv/shop-disk', '.spec.claimRef.uid'), '', 'and leaves the volume as 
 
 like(succeeds([ @undelete, qw(ns/shop -y --wait=3) ], 'the same command finishes the restore'),
 	qr/^Secret .* db .*restored earlier$/m, 'and recognizes its own objects');
-Shop::await_pods($kubernetes, 'shop', 3);
+StoreCluster::poll('the controllers', sub { @{ Shop::contents($kubernetes, 'shop') } == @$before });
 is_deeply(Shop::contents($kubernetes, 'shop'), $before,
 	'all is back, with owners, addresses and the volume, but not the Job or the revoked access');
 
@@ -120,9 +120,16 @@ is(field('configmap/prices', '.data.tea') . field('service/db', '.spec.ports[0].
 isnt(field('service/web', '.spec.clusterIP'), $service->{clusterIP}, 'no address is used twice');
 
 # Success is reported only for what stays, and for what an operator has made again.
-my $pod = kubectl(qw(get pods -l app=web -ojsonpath={.items[0].metadata.name}));
-kubectl('delete', "pod/$pod");
-fails([ @undelete, "pod/$pod", qw(-y --wait=2) ], 4, qr/was deleted again/, 'a surplus Pod');
+kubectl(qw(delete configmap/prices));
+my ($out, $err) = ('', '');
+my $run = IPC::Run::start([ 'storectl', @undelete, qw(cm/prices -y --wait=3) ],
+	'>', \$out, '2>', \$err);
+$run->pump while $err !~ /checking/ && $run->pumpable;
+$run->signal('STOP');
+kubectl(qw(delete configmap/prices));
+$run->signal('CONT');
+$run->finish;
+like($run->result . $err, qr/\A4(?!.*Restored).*deleted again/s, 'an object that does not stay');
 kubectl(qw(create -f -), \<<"YAML");
 ---
 {apiVersion: v1, kind: ConfigMap, metadata: {name: made, ownerReferences: [{controller: true,

@@ -160,7 +160,7 @@ class Creator(ApiPlan):
         time.sleep(seconds if self.uids else 0)
         self.link_all(warns=True)  # again, for the owners that controllers have created meanwhile
         states = [state for state in self.plan if state in self.uids or self.is_awaited(state)]
-        deadline = time.monotonic() + min(READY_SECONDS, 3 * seconds)
+        deadline = time.monotonic() + (READY_SECONDS if seconds else 0)
         while faults := list(filter(None, in_parallel(self.fault, states))):
             if time.monotonic() >= deadline or all(f.endswith("deleted again") for f in faults):
                 self.problems += faults
