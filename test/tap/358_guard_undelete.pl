@@ -79,4 +79,14 @@ like(answer([@old], 'y', $compact), qr/compacted after the plan/, 'a compaction 
 is(keys_of($node, '/old'), '', 'restores no part of a transaction');
 refuses($state, [ @old, '-y' ], 1, qr/only these kinds/, 'an incomplete namespace');
 
+sql(q{SELECT store.retain(NULL, '1 day', origin => '/x', except_kinds => '{Pod,Secret}');
+	SELECT put('/x/namespaces/part', object('Namespace', NULL, 'part'));
+	SELECT put('/x/secrets/part/a', object('Secret', 'part', 'a'))});
+my @part = (@undelete, qw(ns/part -y --at), sql('SELECT now()'));
+sql(q{SELECT del('/x/secrets/part/a'); SELECT del('/x/namespaces/part'); SELECT put('/tick', 'y')});
+$node->poll_query_until('postgres',
+	q{SELECT count(*) = 0 FROM store.key_history WHERE key = '/x/secrets/part/a'})
+  or die 'the history is not compacted';
+refuses($state, \@part, 1, qr/not retained from that time: Secret$/m, 'a kind that a rule excepts');
+
 done_testing();

@@ -4,11 +4,12 @@
 use strict;
 use warnings;
 
+use FindBin;
 use JSON::PP;
 use KeyObjects;
 use PostgreSQL::Test::Utils;
 use StoreCluster;
-use Storectl qw(storectl succeeds fails);
+use Storectl qw(capture storectl succeeds fails);
 use StorectlGuards qw(refuses answer keys_of);
 use Test::More;
 
@@ -70,6 +71,14 @@ my %expected = (shop => 'restore', paying => 'restore', narrowed => 'restore',
 	revoked => 'skip: revoked separately', leaked => 'skip: revoked separately');
 is_deeply(plan_of('ns/shop', @then), \%expected, 'what has finished or was revoked is left out');
 is_deeply(plan_of('ns/shop'), \%expected, 'also if it was deleted just before the namespace');
+{
+	local $ENV{PYTHONPATH} = "$FindBin::RealBin/../../contrib/storectl";
+	my (undef, $out) = capture(qw(/usr/bin/python3 -B -c), join('; ',
+		'from storectl import cli', 'from storectl.undo import selection',
+		'selection.LEAD_TIME *= 0', 'cli.main()'), @undelete, qw(ns/shop --dry-run --json));
+	is(join(' ', sort map { $_->{name} } @{ decode_json($out) }), 'done narrowed paying shop',
+		'what was deleted before the lead time is not part of the namespace');
+}
 is(plan_of(qw(ns/shop --include rolebinding/revoked))->{revoked}, 'restore', 'unless it is named');
 succeeds([ @undelete, qw(ns/shop -y --kind rolebinding), @then ], 'restore one kind');
 is(sql(q{SELECT name, object -> 'subjects' FROM store.objects WHERE origin = '/r' ORDER BY 1}),

@@ -1,0 +1,105 @@
+"""Plans of undelete and revert, for states that a real cluster does not stay in.  Run by 572."""
+
+import unittest
+from datetime import UTC, datetime
+from unittest.mock import Mock
+
+from storectl.errors import CommandError
+from storectl.kube.client import ApiError
+from storectl.undo import manifests
+from storectl.undo.api_plan import ApiPlan
+from storectl.undo.cluster import check_not_terminating
+from storectl.undo.states import RESTORE, State
+from storectl.undo.volumes import Binding
+
+TERMINATING = {"deletionTimestamp": "2026-01-01T00:00:00Z"}
+
+
+def deleted(kind, fields, encryption=None):
+    value = {"apiVersion": "v1", "kind": kind, "metadata": {"uid": "old"}} | fields
+    flags = dict.fromkeys(("is_leased", "is_live", "is_deleted_again", "is_selected"), False)
+    numbers = dict.fromkeys(("revision", "replaced", "ordinal", "size", "began", "deleted"), 1)
+    names = {"origin": "/r", "group": "", "kind": kind, "namespace": "shop", "name": "data"}
+    return State(
+        key=None,
+        object=value,
+        encryption=encryption,
+        began_at=datetime.now(UTC),
+        final_status=None,
+        **flags | numbers | names,
+    )
+
+
+def claim():
+    return deleted("PersistentVolumeClaim", {"spec": {"volumeName": "disk"}})
+
+
+def volume(policy="Retain", metadata=None):
+    holder = {"namespace": "shop", "name": "data", "uid": "old"}
+    spec = {"persistentVolumeReclaimPolicy": policy, "claimRef": holder}
+    return {"metadata": metadata or {}, "spec": spec}
+
+
+def cluster_with(*answers):
+    """Its namespace is live and empty.  It gives these answers about the volume, in turn."""
+    volumes = Mock(side_effect=answers)
+    cluster = Mock()
+    cluster.get = lambda _, kind, *__: volumes() if kind == "PersistentVolume" else {}
+    cluster.resource.return_value.version = "v1"
+    cluster.client.get.return_value = None
+    return cluster
+
+
+def planned(state, *answers):
+    plan = ApiPlan(cluster_with(*answers), [state])
+    plan.decide(state)
+    return state.action
+
+
+class Volumes(unittest.TestCase):
+    def test_retained_volume_is_reserved(self):
+        cluster = cluster_with(volume(), volume())
+        self.assertIsNone(Binding(cluster, claim()).reserve())
+        cluster.client.call.assert_called_once()
+
+    def test_volume_that_is_being_deleted_is_left_alone(self):
+        for doomed in volume("Delete"), volume(metadata=TERMINATING):
+            cluster = cluster_with(volume(), doomed)
+            self.assertEqual(Binding(cluster, claim()).reserve(), "is being deleted")
+            cluster.client.call.assert_not_called()
+
+    def test_claim_of_an_unreadable_volume_is_not_restored_empty(self):
+        self.assertEqual(planned(claim(), volume()), RESTORE)
+        self.assertIn("may not read", planned(claim(), ApiError(403, b"forbidden")))
+
+
+class Secrets(unittest.TestCase):
+    def test_only_a_secret_with_its_values_is_restored(self):
+        self.assertEqual(planned(deleted("Secret", {"data": {"a": "Yg=="}})), RESTORE)
+        self.assertIn("not mirrored", planned(deleted("Secret", {"data": {"a": "(redacted)"}})))
+        self.assertIn("encrypted", planned(deleted("Secret", {"unreadable": "x"}, "k8s:enc:a:b:c")))
+
+
+class Revert(unittest.TestCase):
+    def test_service_keeps_its_address_unless_one_side_is_headless(self):
+        def service(address):
+            kind = {"apiVersion": "v1", "kind": "Service"}
+            return kind | {"metadata": {}, "spec": {"clusterIP": address}}
+
+        for past, live, expected in (
+            ("10.0.0.1", "10.0.0.2", "10.0.0.2"),
+            ("None", "10.0.0.2", "None"),
+            ("10.0.0.1", "None", "10.0.0.1"),
+        ):
+            result = manifests.reverted(service(past), service(live))
+            self.assertEqual(result["spec"]["clusterIP"], expected)
+
+    def test_terminating_object_names_its_finalizers(self):
+        value = {"kind": "Pod", "metadata": {"name": "a", "finalizers": ["x/y"]}}
+        check_not_terminating(value)
+        value["metadata"] |= TERMINATING
+        self.assertRaisesRegex(CommandError, "waits for x/y", check_not_terminating, value)
+
+
+if __name__ == "__main__":
+    unittest.main()
