@@ -23,6 +23,7 @@
 #include "catalog/dependency.h"
 #include "catalog/objectaccess.h"
 #include "catalog/pg_extension.h"
+#include "cluster/lock_conflict.h"
 #include "commands/extension.h"
 #include "common/release.h"
 #include "executor/spi.h"
@@ -77,6 +78,9 @@ migrate_preview(void)
 					   AccessExclusiveLock);
 	if (release_installed() != RELEASE_PREVIEW)
 		return;
+
+	/* Copying the rows can take longer than store.max_apply_delay. */
+	lock_conflict_spare_me();
 
 	get_share_path(my_exec_path, share);
 	script = DirectFunctionCall1(pg_read_file_all,

@@ -129,7 +129,19 @@ like(
 	"$_ is not silently dropped") for sort keys %OBSTACLES;
 is(sql($one, $CONSENSUS), $consensus, 'nothing has changed so far');
 
-like(error_of($_, $UPDATE), qr/\A(?!.*ERROR).*reader keeps its read access to Secrets/s,
+# One migration keeps the workers waiting for twice store.max_apply_delay.
+sql($three, <<'SQL');
+CREATE FUNCTION linger() RETURNS event_trigger LANGUAGE plpgsql AS $$
+BEGIN
+	WHILE NOT EXISTS (SELECT FROM pg_locks WHERE waitstart < clock_timestamp() - interval '4 s')
+	LOOP
+		PERFORM pg_sleep(0.05);
+	END LOOP;
+END $$;
+CREATE EVENT TRIGGER linger ON ddl_command_start WHEN TAG IN ('ALTER SCHEMA')
+	EXECUTE FUNCTION linger();
+SQL
+like(error_of($_, $UPDATE), qr/\A(?!.*(?:ERROR|FATAL)).*reader keeps its read access to Secrets/s,
 	$_->name . ' migrates')
   for $three, $one, $two;
 $cluster->wait_all_writable;
