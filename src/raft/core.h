@@ -50,6 +50,9 @@ extern enum raft_status raft_broken(struct raft_update *update, const char *rule
 /* Return the largest value of a measure that a majority of the voters has reached. */
 extern uint64_t raft_quorum_reached(const struct raft *node, enum raft_measure measure);
 
+/* Return the number of voters in the configuration in force. */
+extern uint32_t raft_count_voters(const struct raft *node);
+
 /* Tell whether this member decides everything alone. */
 extern bool raft_is_sole_voter(const struct raft *node);
 
@@ -113,6 +116,9 @@ extern bool raft_append_own(struct raft *node, struct raft_update *update,
 /* Send every member what it lacks. */
 extern void raft_replicate_to_all(struct raft *node, struct raft_update *update);
 
+/* Send the announcements that are new. */
+extern void raft_announce(struct raft *node, struct raft_update *update);
+
 /* Commit what a majority holds. */
 extern void raft_advance_commit(struct raft *node, struct raft_update *update);
 
@@ -138,12 +144,34 @@ extern raft_message_handler raft_on_snapshot_reply; /* go on from where its copy
  * ------------------------------------------------------------------------
  */
 
+/* Return up to where the log is durable, and known to agree with the leader's. */
+extern raft_index raft_agreed_and_durable(const struct raft *node);
+
 /* Tell the leader that the disk has more than before. */
 extern void raft_acknowledge_durable(struct raft *node, struct raft_update *update);
 
 extern raft_event_handler raft_on_append;	/* make our log agree with the leader's */
 extern raft_message_handler raft_on_snapshot;	/* ask the shell for a copy, if we need one */
 extern raft_event_handler raft_on_installed;	/* go on from a copy */
+
+/* ------------------------------------------------------------------------
+ * announce.c: committing on a follower
+ * ------------------------------------------------------------------------
+ */
+
+/* Tell whether this leader and another member commit what both hold durably. */
+extern bool raft_may_announce(const struct raft *node, uint32_t slot);
+
+/* Return what to announce to a peer now, or 0. */
+extern raft_index raft_announcement(const struct raft *node, uint32_t slot);
+
+/* Return, on a leader, an index beyond which no member has committed in this term. */
+extern raft_index raft_read_floor(const struct raft *node);
+
+/* Commit, on a follower, what it holds of what was announced now (0: nothing) or earlier. */
+extern void raft_commit_announced(struct raft *node, raft_index announced);
+
+extern raft_event_handler raft_on_awaited;	/* note for whom entries are to be announced */
 
 /* ------------------------------------------------------------------------
  * membership.c: which configuration is in force, and changing it
@@ -195,6 +223,9 @@ extern uint64_t raft_reads_deadline(const struct raft *node);
 /* Answer the reads that are confirmed, and begin a round for those that wait. */
 extern void raft_poll_reads(struct raft *node, struct raft_update *update);
 
+/* Answer a follower's reads whose index is committed, by its own log or up to "commit". */
+extern void raft_release_reads(struct raft *node, struct raft_update *update, raft_index commit);
+
 extern raft_event_handler raft_on_read_requested;	/* answer, or ask the leader */
 extern raft_message_handler raft_on_read;	/* answer a member that asks */
 extern raft_message_handler raft_on_read_reply; /* pass on what the leader answered */
@@ -209,6 +240,9 @@ extern void raft_promise(struct raft *node);
 
 /* Return until when this member, as the leader, knows of no other. */
 extern uint64_t raft_own_promise(const struct raft *node);
+
+/* Return until when this leader knows that there is no other; 0: it does not. */
+extern uint64_t raft_alone_until(const struct raft *node);
 
 /* Number a round, and remember when it began. */
 extern void raft_number_round(struct raft *node);

@@ -59,6 +59,7 @@ enter_term(struct raft *node, struct raft_update *update, raft_term term,
 	node->acked_index = 0;
 	node->acked_round = 0;
 	node->leader_round = 0;
+	node->announced_index = 0;
 }
 
 /* Follow the leader of a term.  The election timer goes on, if there is one. */

@@ -42,8 +42,8 @@ hear_leader(struct raft *node, struct raft_update *update, raft_id leader)
 	return RAFT_OK;
 }
 
-static raft_index
-agreed_and_durable(const struct raft *node)
+raft_index
+raft_agreed_and_durable(const struct raft *node)
 {
 	return node->matched_index < node->log.durable_index ?
 		node->matched_index : node->log.durable_index;
@@ -58,7 +58,7 @@ acknowledge(struct raft *node, struct raft_update *update)
 	if (reply == NULL)
 		return;
 	reply->accepted = true;
-	reply->match = agreed_and_durable(node);
+	reply->match = raft_agreed_and_durable(node);
 	reply->context = node->leader_round;
 	reply->promise_ms = node->promise_ms;
 	reply->commit = node->commit_index;
@@ -71,7 +71,7 @@ void
 raft_acknowledge_durable(struct raft *node, struct raft_update *update)
 {
 	if (node->state != RAFT_LEADER && node->leader != 0 &&
-		agreed_and_durable(node) > node->acked_index)
+		raft_agreed_and_durable(node) > node->acked_index)
 		acknowledge(node, update);
 }
 
@@ -84,7 +84,7 @@ was_answered(const struct raft *node, const struct raft_message *message)
 {
 	return node->state != RAFT_DETACHED && message->n_entries == 0 &&
 		message->context <= node->acked_round &&
-		agreed_and_durable(node) <= node->acked_index;
+		raft_agreed_and_durable(node) <= node->acked_index;
 }
 
 /*
@@ -222,6 +222,8 @@ raft_on_append(struct raft *node, const struct raft_event *event,
 		if (node->commit_index < commit)
 			node->commit_index = commit;
 	}
+	raft_commit_announced(node, message->match);
+	raft_release_reads(node, update, message->commit);
 
 	if (first > end && !was_answered(node, message))
 		acknowledge(node, update);
@@ -257,7 +259,7 @@ raft_on_snapshot(struct raft *node, const struct raft_message *message,
 	if (reply != NULL)
 	{
 		reply->accepted = true;
-		reply->match = agreed_and_durable(node);
+		reply->match = raft_agreed_and_durable(node);
 		reply->commit = node->commit_index;
 		reply->context = node->leader_round;
 	}

@@ -117,6 +117,7 @@ start_probing(struct raft_peer *peer, raft_index next_index)
 	peer->next_index = next_index;
 	peer->probe_sent = false;
 	peer->commit_sent = 0;
+	peer->announced_sent = 0;
 	peer->inflight_first = 0;
 	peer->n_inflight = 0;
 }
@@ -153,6 +154,10 @@ send_append(struct raft *node, struct raft_update *update, uint32_t slot,
 										   &message->n_runs);
 	message->commit = node->commit_index;
 	message->context = node->round;
+	message->match = raft_announcement(node, slot);
+	if (node->announced_index < message->match)
+		node->announced_index = message->match;
+	peer->announced_sent = message->match;
 	peer->commit_sent = node->commit_index;
 	peer->round_sent = node->round;
 
@@ -269,21 +274,25 @@ raft_replicate_to_all(struct raft *node, struct raft_update *update)
 		replicate(node, update, slot, BURST_TO_ALL);
 }
 
+void
+raft_announce(struct raft *node, struct raft_update *update)
+{
+	uint32_t	slot;
+
+	for (slot = peer_from(node, 0); slot != RAFT_NO_SLOT;
+		 slot = peer_from(node, slot + 1))
+	{
+		if (node->peers[slot].mode == RAFT_REPLICATE &&
+			node->peers[slot].announced_sent < raft_announcement(node, slot))
+			send_append(node, update, slot, 0);
+	}
+}
+
 /* Return how many voters besides this member make a majority with it. */
 static uint32_t
 count_missing(const struct raft *node)
 {
-	const struct raft_config *config = &node->config.config;
-	uint32_t	n_voters = 0;
-	uint32_t	i;
-
-	for (i = 0; i < config->n_members; i++)
-	{
-		if (config->members[i].role == RAFT_VOTER)
-			n_voters++;
-	}
-
-	return n_voters / 2 + (raft_is_voter(node, node->self) ? 0 : 1);
+	return raft_count_voters(node) / 2 + (raft_is_voter(node, node->self) ? 0 : 1);
 }
 
 /* Mark, of the voters that are not to be asked yet, the one that answered the newest round. */

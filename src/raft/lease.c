@@ -110,7 +110,7 @@ raft_note_promise(struct raft *node, struct raft_peer *peer,
 }
 
 uint64_t
-raft_lease_until(const struct raft *node)
+raft_alone_until(const struct raft *node)
 {
 	if (node->state != RAFT_LEADER || node->lease_forfeited ||
 		node->commit_index < node->term_start ||
@@ -122,4 +122,11 @@ raft_lease_until(const struct raft *node)
 		return 0;
 
 	return raft_quorum_reached(node, RAFT_BY_PROMISE);
+}
+
+/* While a follower may have committed more, reads have to wait: see announce.c. */
+uint64_t
+raft_lease_until(const struct raft *node)
+{
+	return raft_read_floor(node) > node->commit_index ? 0 : raft_alone_until(node);
 }

@@ -105,21 +105,25 @@ raft_quorum_reached(const struct raft *node, enum raft_measure measure)
 	return majority_reached(values, n_values);
 }
 
+uint32_t
+raft_count_voters(const struct raft *node)
+{
+	const struct raft_config *config = &node->config.config;
+	uint32_t	n_voters = 0;
+	uint32_t	i;
+
+	for (i = 0; i < config->n_members; i++)
+	{
+		if (config->members[i].role == RAFT_VOTER)
+			n_voters++;
+	}
+
+	return n_voters;
+}
+
 /* Return whether this member decides everything alone. */
 bool
 raft_is_sole_voter(const struct raft *node)
 {
-	const struct raft_config *config = &node->config.config;
-	uint32_t	i;
-
-	if (!raft_is_voter(node, node->self))
-		return false;
-
-	for (i = 0; i < config->n_members; i++)
-	{
-		if (i != node->self && config->members[i].role == RAFT_VOTER)
-			return false;
-	}
-
-	return true;
+	return raft_is_voter(node, node->self) && raft_count_voters(node) == 1;
 }

@@ -239,10 +239,17 @@ durable(struct raft *node, const struct raft_event *event,
 	{
 		raft_advance_commit(node, update);
 		if (node->state == RAFT_LEADER)
+		{
 			raft_poll_reads(node, update);
+			raft_announce(node, update);
+		}
 	}
 	else
+	{
+		raft_commit_announced(node, 0);
+		raft_release_reads(node, update, 0);
 		raft_acknowledge_durable(node, update);
+	}
 
 	return RAFT_OK;
 }
@@ -336,6 +343,8 @@ dispatch(struct raft *node, const struct raft_event *event,
 			return raft_on_installed(node, event, update);
 		case RAFT_DISK_FAILED:
 			return disk_failed(node, update);
+		case RAFT_AWAITED:
+			return raft_on_awaited(node, event, update);
 	}
 
 	return RAFT_INVALID;

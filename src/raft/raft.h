@@ -35,8 +35,12 @@
  *	   a later truncation has overtaken before it is delivered is left out:
  *	   its term tells most of them, but not an entry that was removed and came
  *	   again.
- *	5. Hand entries up to commit_index over to the state machine, but never
- *	   one that is not durable on this member.
+ *	5. Hand entries up to commit_index over to the state machine.  One that is
+ *	   not durable on this member may be applied only so that a crash which
+ *	   loses the entry loses its effect too.
+ *
+ * The core may be stepped while appended entries are on their way to the disk.
+ * Duty 3 does not have to wait for them, only for the term and the vote.
  *
  * If step 2 fails, the shell delivers RAFT_DISK_FAILED and never tries the
  * same write again: what a failed fsync left behind is unknown.
@@ -211,6 +215,11 @@ struct raft_message
 
 	bool		transfer;		/* VOTE: by order of the leader, so stickiness
 								 * does not apply */
+
+	/*
+	 * Of a leader, in APPEND and READ_REPLY: up to here, what the addressee holds
+	 * durably is committed; see announce.c.  0: nothing is announced.
+	 */
 	raft_index	match;
 	raft_index	hint_index;
 	raft_term	hint_term;
@@ -231,8 +240,10 @@ enum raft_event_type
 	RAFT_COMPACTED,				/* the log now begins after (index, term) */
 	RAFT_SNAPSHOT_INSTALLED,	/* a copy replaced log and state; install only
 								 * what raft_wants_snapshot() agrees to */
-	RAFT_DISK_FAILED			/* a durable write failed; the member is mute
+	RAFT_DISK_FAILED,			/* a durable write failed; the member is mute
 								 * from here until it starts anew */
+	RAFT_AWAITED				/* clients of "peer" wait for the last entry;
+								 * only if all members know announcements */
 };
 
 /* What happened.  Borrowed by raft_step() for the length of the call. */

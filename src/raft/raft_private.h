@@ -66,6 +66,8 @@ struct raft_peer
 								 * 0 <= match_index < next_index */
 	raft_index	next_index;		/* the next entry to send */
 	raft_index	commit_sent;	/* the highest commit index it was told */
+	raft_index	awaited_index;	/* its clients wait for entries up to here */
+	raft_index	announced_sent; /* the last announcement it was sent */
 	bool		probe_sent;		/* PROBE: waiting for the answer, or for the
 								 * next heartbeat to ask again */
 	bool		granted;		/* candidate: it gave its (pre-)vote */
@@ -107,6 +109,7 @@ struct raft_read
 	uint64_t	id;				/* the asker's own */
 	raft_id		from;			/* leader: who asked; 0: this member itself */
 	uint64_t	context;		/* follower: its id on the wire */
+	raft_index	index;			/* follower: the answer, until it is committed */
 	uint64_t	since_ms;
 };
 
@@ -132,6 +135,9 @@ struct raft
 	/* Paper, Figure 2: volatile state.  applied <= commit <= last */
 	raft_index	commit_index;
 	raft_index	applied_index;
+
+	/* The most that this term's leader has announced: as leader to anyone, else to us. */
+	raft_index	announced_index;
 
 	enum raft_state state;
 	raft_id		leader;			/* of this term; 0: none known */
@@ -185,8 +191,9 @@ struct raft
 
 	/*
 	 * Linearizable reads, oldest first.  Leader: the first n_confirming wait
-	 * for a quorum to answer read_round, and will be told read_index; the
-	 * others wait for the next round to begin.  Follower: all were forwarded.
+	 * for a quorum to answer read_round and to commit read_index, which they
+	 * will be told; the others wait for the next round to begin.  Follower: all
+	 * were forwarded.
 	 */
 	uint64_t	round;			/* leader: the newest round of this term */
 	uint64_t	round_ms[RAFT_KNOWN_ROUNDS];	/* when it began, by its

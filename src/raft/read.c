@@ -14,6 +14,8 @@
  *	  round, a number that every APPEND carries and every answer returns, and
  *	  waits until a majority has answered that round or a later one.
  *
+ * Where a follower commits by itself, the index is higher: see announce.c.
+ *
  * A round asks no more voters than it takes, as long as nothing is being
  * written; see raft_begin_round().
  *
@@ -59,6 +61,8 @@ reply_to_read(const struct raft *node, struct raft_update *update,
 	reply->context = context;
 	reply->commit = index;
 	reply->accepted = index != 0;
+	if (index > node->commit_index)
+		reply->match = index;
 }
 
 /*
@@ -106,6 +110,7 @@ add_read(struct raft *node, uint64_t id, raft_id from, uint64_t context)
 	read->id = id;
 	read->from = from;
 	read->context = context;
+	read->index = 0;
 	read->since_ms = node->now_ms;
 }
 
@@ -164,7 +169,8 @@ raft_poll_reads(struct raft *node, struct raft_update *update)
 	{
 		if (node->n_confirming > 0)
 		{
-			if (raft_quorum_reached(node, RAFT_BY_ROUND) < node->read_round)
+			if (raft_quorum_reached(node, RAFT_BY_ROUND) < node->read_round ||
+				node->commit_index < node->read_index)
 				return;
 			answer_oldest(node, update, node->n_confirming, node->read_index);
 			continue;
@@ -176,9 +182,13 @@ raft_poll_reads(struct raft *node, struct raft_update *update)
 
 		/* Steps 2 and 3: remember the commit index, ask for a quorum. */
 		node->n_confirming = node->n_reads;
-		node->read_index = node->commit_index;
-		raft_begin_round(node, update);
-		node->read_round = node->round;
+		node->read_index = raft_read_floor(node);
+		node->read_round = 0;
+		if (node->now_ms >= raft_alone_until(node))
+		{
+			raft_begin_round(node, update);
+			node->read_round = node->round;
+		}
 	}
 }
 
@@ -235,12 +245,15 @@ enum raft_status
 raft_on_read(struct raft *node, const struct raft_message *message,
 			 struct raft_update *update)
 {
+	/* An index that is not committed is an announcement to the asker. */
 	if (node->state == RAFT_LEADER && message->term == node->term &&
 		node->commit_index >= node->term_start &&
-		asker_suffices(node, message->from))
+		asker_suffices(node, message->from) &&
+		(raft_read_floor(node) == node->commit_index ||
+		 raft_may_announce(node, raft_slot_of(node, message->from))))
 	{
 		reply_to_read(node, update, message->from, message->context,
-					  node->commit_index);
+					  raft_read_floor(node));
 		return RAFT_OK;
 	}
 
@@ -258,6 +271,32 @@ raft_on_read(struct raft *node, const struct raft_message *message,
 	return RAFT_OK;
 }
 
+/* Answer one read of a follower, and forget it. */
+static void
+answer_one(struct raft *node, struct raft_update *update, uint32_t i)
+{
+	answer(node, update, &node->reads[i], node->reads[i].index);
+	node->n_reads--;
+	memmove(node->reads + i, node->reads + i + 1,
+			(node->n_reads - i) * sizeof(node->reads[0]));
+}
+
+void
+raft_release_reads(struct raft *node, struct raft_update *update, raft_index commit)
+{
+	uint32_t	i = 0;
+
+	if (commit < node->commit_index)
+		commit = node->commit_index;
+	while (i < node->n_reads)
+	{
+		if (node->reads[i].index != 0 && node->reads[i].index <= commit)
+			answer_one(node, update, i);
+		else
+			i++;
+	}
+}
+
 /* Take the leader's answer to one of our requests. */
 enum raft_status
 raft_on_read_reply(struct raft *node, const struct raft_message *message,
@@ -273,10 +312,11 @@ raft_on_read_reply(struct raft *node, const struct raft_message *message,
 		if (node->reads[i].context != message->context)
 			continue;
 
-		answer(node, update, &node->reads[i], message->commit);
-		node->n_reads--;
-		memmove(node->reads + i, node->reads + i + 1,
-				(node->n_reads - i) * sizeof(node->reads[0]));
+		node->reads[i].index = message->commit;
+		if (message->match == 0)
+			answer_one(node, update, i);
+		raft_commit_announced(node, message->match);
+		raft_release_reads(node, update, 0);
 		return RAFT_OK;
 	}
 

@@ -60,6 +60,7 @@ raft_record_event_size(const struct raft_event *event)
 			return EVENT_SIZE(config);
 		case RAFT_TRANSFER_REQUESTED:
 		case RAFT_LINK_DOWN:
+		case RAFT_AWAITED:
 			return EVENT_SIZE(peer);
 		case RAFT_SNAPSHOT_INSTALLED:
 			return EVENT_SIZE(snapshot);

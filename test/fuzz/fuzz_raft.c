@@ -498,7 +498,7 @@ ask(void)
 			break;
 		default:
 			event.u.peer.peer = take_id();
-			step(RAFT_LINK_DOWN);
+			step(what < 128 ? RAFT_LINK_DOWN : RAFT_AWAITED);
 			break;
 	}
 }

@@ -119,7 +119,7 @@ random_steps(StringInfo buf)
 	struct raft_event event;
 	int			type;
 
-	for (type = RAFT_TIMER; type <= RAFT_DISK_FAILED; type++)
+	for (type = RAFT_TIMER; type <= RAFT_AWAITED; type++)
 	{
 		memset(&step, 0, sizeof(step));
 		memset(&event, 0, sizeof(event));

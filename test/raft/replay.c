@@ -80,7 +80,7 @@ read_event(FILE *file, uint64_t size)
 		  is_bool(&event.u.received.message.accepted) &&
 		  is_bool(&event.u.received.message.transfer)))
 		return false;
-	return (unsigned int) event.type <= RAFT_DISK_FAILED &&
+	return (unsigned int) event.type <= RAFT_AWAITED &&
 		raft_record_event_size(&event) == size;
 }
 

@@ -57,6 +57,8 @@ draw_options(struct sim_options *o)
 	o->n_nodes = (uint32_t) random_between(1, 7);
 	if (o->n_nodes < 3 && random_chance(600))
 		o->n_nodes = (uint32_t) random_between(3, 5);
+	if (random_chance(200))
+		o->n_nodes = 3;			/* followers commit */
 	if (random_chance(20))
 		o->n_nodes = (uint32_t) random_between(8, 20);
 	o->n_founders = random_chance(300) ? 1 : o->n_nodes;
@@ -88,6 +90,8 @@ draw_options(struct sim_options *o)
 		o->raft.leader_lease = true;
 		o->skew = forced_skew;
 	}
+	o->flush_beside = random_chance(700);
+	o->awaited = random_chance(700) ? 1024 : draw(1024);
 	o->torn = random_chance(512);
 	o->send_at_once = random_chance(512);
 	o->late_durable = draw(800);
@@ -298,10 +302,10 @@ report_stats(const struct sim_stats *s, double took)
 	printf(" %llu torn writes, %llu packets lost, %llu doubled\n", LLU(s->torn), LLU(s->lost),
 		   LLU(s->duplicated));
 	printf("work: %llu proposals (%llu refused), %llu reads (%llu refused), "
-		   "%llu under a lease, %llu configurations, "
+		   "%llu under a lease, %llu commits by followers, %llu configurations, "
 		   "%llu transfers, %llu snapshots, %llu compactions\n", LLU(s->proposals),
 		   LLU(s->refused), LLU(s->reads), LLU(s->reads_refused),
-		   LLU(s->reads_leased), LLU(s->config_changes),
+		   LLU(s->reads_leased), LLU(s->follower_commits), LLU(s->config_changes),
 		   LLU(s->transfers), LLU(s->snapshots), LLU(s->compactions));
 	printf("longest stage of the liveness phase: %llu election timeouts\n",
 		   LLU(s->worst_recovery));

@@ -233,7 +233,8 @@ struct node
 	struct entry *op_entries;
 	uint32_t	n_op_entries;
 	uint32_t	op_entries_room;
-	bool		flushing;
+	uint32_t	n_flushed;		/* the ops of the flush under way; 0: none is */
+	bool		flushing;		/* the member waits for that flush */
 	bool		fail_next_flush;
 	bool		coup;			/* goes deaf when it hands over */
 	bool		crash_next_flush;
@@ -322,6 +323,8 @@ struct sim_options
 	uint64_t	apply_max_us;
 	uint64_t	gather_max_us;
 	uint32_t	skew;			/* how far clocks may run apart, in 1/1024 */
+	bool		flush_beside;	/* turns go on while appended entries are flushed */
+	uint32_t	awaited;		/* forwarded proposals of which the core is told */
 	bool		torn;			/* a crash may cut an update's writes apart */
 	bool		send_at_once;	/* not at the end of the turn */
 	uint32_t	late_durable;	/* DURABLE queues behind other events */
@@ -374,6 +377,7 @@ struct sim_stats
 	uint64_t	reads;
 	uint64_t	reads_refused;
 	uint64_t	reads_leased;
+	uint64_t	follower_commits;	/* before the leader knew of them */
 	uint64_t	config_changes;
 	uint64_t	transfers;
 	uint64_t	snapshots;
@@ -536,6 +540,7 @@ extern void net_exile(uint32_t slot);
 extern void disk_vote(struct node *node, raft_term term, raft_id vote);
 extern void disk_truncate(struct node *node, raft_index from);
 extern void disk_append(struct node *node, raft_index first, raft_index last);
+extern bool disk_only_appends(const struct node *node);
 extern void disk_flushed(struct node *node);
 extern void disk_crashed(struct node *node);
 extern void disk_compact(struct node *node);

@@ -414,6 +414,7 @@ check_status(const struct node *node, const struct raft_event *event, enum raft_
 			fine = true;		/* transports outlive memberships */
 			break;
 		case RAFT_DURABLE:
+		case RAFT_AWAITED:
 			break;
 		default:
 			fine = status == RAFT_OK || node->muted;

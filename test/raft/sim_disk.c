@@ -12,7 +12,8 @@
  * that is right survives that as well.
  *
  * The state machine is written apart from the log, and without a flush of its
- * own: after a crash it may be behind what it had applied.
+ * own: after a crash it may be behind what it had applied.  It applies entries
+ * that are not durable yet, and reaches the disk only after them.
  *
  * Copyright (c) 2026, store contributors
  *
@@ -91,22 +92,43 @@ op_do(struct node *node, const struct op *op, uint32_t count)
 	}
 }
 
-/* The flush has succeeded. */
+bool
+disk_only_appends(const struct node *node)
+{
+	uint32_t	i;
+
+	for (i = 0; i < node->n_ops; i++)
+		if (node->ops[i].kind != OP_APPEND)
+			return false;
+	return true;
+}
+
+static void
+save_machine(struct node *node)
+{
+	if (log_holds(&node->disk, node->machine.index, node->machine.chain))
+		node->disk_machine = node->machine;
+}
+
+/* The flush has succeeded, for what was written when it began. */
 void
 disk_flushed(struct node *node)
 {
 	uint32_t	i;
 
-	for (i = 0; i < node->n_ops; i++)
+	for (i = 0; i < node->n_flushed; i++)
 		op_do(node, &node->ops[i], node->ops[i].count);
-	node->n_ops = 0;
-	node->n_op_entries = 0;
+	node->n_ops -= node->n_flushed;
+	memmove(node->ops, node->ops + node->n_flushed, node->n_ops * sizeof(struct op));
+	node->n_flushed = 0;
+	if (node->n_ops == 0)
+		node->n_op_entries = 0;
 	node->synced = node->disk.last;
-	if (node->synced != node->log.last || node->disk_term != node->term ||
+	if ((node->n_ops == 0 && node->synced != node->log.last) || node->disk_term != node->term ||
 		node->disk_vote != node->vote)
 		fail(SIM_HARNESS, "disk of node %u differs from its memory", node->slot + 1);
 	if (random_chance(900))
-		node->disk_machine = node->machine;
+		save_machine(node);
 }
 
 /* The member is gone; some of what it was writing is on disk. */
@@ -134,8 +156,9 @@ disk_crashed(struct node *node)
 	}
 	node->n_ops = 0;
 	node->n_op_entries = 0;
-	if (random_chance(400) && node->machine.index <= node->disk.last)
-		node->disk_machine = node->machine;
+	node->n_flushed = 0;
+	if (random_chance(400))
+		save_machine(node);
 }
 
 /* Between turns: forget entries that the state machine has durably applied. */
@@ -224,11 +247,11 @@ disk_install(struct node *node)
 	node_step(node, &event, NULL, 0);
 }
 
-/* Apply some of what is committed and durable here. */
+/* Apply some of what is committed. */
 void
 disk_apply(struct node *node)
 {
-	raft_index	to = node->commit < node->synced ? node->commit : node->synced;
+	raft_index	to = node->commit;
 	raft_index	i;
 
 	node->applying = false;
@@ -238,7 +261,7 @@ disk_apply(struct node *node)
 		to = random_between(node->machine.index + 1, to);
 	for (i = node->machine.index + 1; i <= to; i++)
 	{
-		const struct entry *entry = &node->disk.e[i];
+		const struct entry *entry = &node->log.e[i];
 
 		node->machine.index = i;
 		node->machine.term = entry->term;
@@ -259,7 +282,7 @@ disk_apply(struct node *node)
 		}
 	}
 	if (random_chance(256))
-		node->disk_machine = node->machine;
+		save_machine(node);
 	inbox_add(node, ITEM_APPLIED)->a = node->machine.index;
 }
 

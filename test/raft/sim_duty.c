@@ -70,6 +70,9 @@ trace_event(const struct node *node, const struct raft_event *event)
 				  (unsigned long long) event->u.snapshot.index,
 				  (unsigned long long) event->u.snapshot.term);
 			break;
+		case RAFT_AWAITED:
+			trace("n%u @%llu AWAITED n%llu", slot, now, (unsigned long long) event->u.peer.peer);
+			break;
 		case RAFT_DISK_FAILED:
 			trace("n%u @%llu DISK_FAILED", slot, now);
 			break;

@@ -6,8 +6,10 @@
  * The loop is that of the raft worker.  A turn steps the core through what has
  * gathered, sends what promises nothing, and if there is something to write,
  * is stuck until the flush is over; what arrives meanwhile waits.  Then it
- * sends what the flush allows and reports it.  A pause is a turn that does not
- * come, although time passes: everything waits, as after SIGSTOP.
+ * sends what the flush allows and reports it.  In most seeds, turns go on while
+ * appended entries are flushed, and only votes, truncations and copies wait.
+ * A pause is a turn that does not come, although time passes: everything waits,
+ * as after SIGSTOP.
  *
  * Copyright (c) 2026, store contributors
  *
@@ -238,7 +240,8 @@ node_crash(struct node *node)
 {
 	raft_term	term;
 
-	trace("n%u crashes%s", node->slot + 1, node->flushing ? " in the middle of a flush" : "");
+	trace("n%u crashes%s", node->slot + 1,
+		  node->n_flushed > 0 ? " in the middle of a flush" : "");
 	disk_crashed(node);
 	node->lease_until = 0;
 	for (term = node->disk_term + 1; term <= node->term; term++)
@@ -286,12 +289,29 @@ send_list(struct node *node, struct list *list)
 	list->n = 0;
 }
 
+static void
+begin_flush(struct node *node)
+{
+	uint64_t	takes = random_between(sim.options.flush_min_us, sim.options.flush_max_us);
+
+	if (node->slow_until > sim.now_us)
+		takes = takes * 4 + random_below((uint64_t) sim.options.raft.election_timeout_ms * 2000);
+	if (random_chance(sim.options.crash_in_flush))
+		node->crash_next_flush = true;
+	node->n_flushed = node->n_ops;
+	event_push(sim.now_us + takes, EV_FLUSHED, node->slot, node->life);
+}
+
+static bool
+copy_is_next(const struct node *node)
+{
+	return node->inbox_head != UINT32_MAX && sim.items[node->inbox_head].kind == ITEM_SNAPSHOT;
+}
+
 /* Duties 1 to 3: whatever the steps of this turn asked for. */
 static void
 end_turn(struct node *node)
 {
-	uint64_t	takes;
-
 	if (node->muted)
 	{
 		send_list(node, &node->before_flush);
@@ -301,21 +321,17 @@ end_turn(struct node *node)
 		return;
 	}
 	send_list(node, &node->before_flush);
-	if (node->n_ops > 0)
+	if (node->n_ops > 0 && node->n_flushed == 0)
+		begin_flush(node);
+	if (node->n_ops > 0 &&
+		(!sim.options.flush_beside || !disk_only_appends(node) || copy_is_next(node)))
 	{
 		node->flushing = true;
-		takes = random_between(sim.options.flush_min_us, sim.options.flush_max_us);
-		if (node->slow_until > sim.now_us)
-			takes = takes * 4 +
-				random_below((uint64_t) sim.options.raft.election_timeout_ms * 2000);
-		if (random_chance(sim.options.crash_in_flush))
-			node->crash_next_flush = true;
-		event_push(sim.now_us + takes, EV_FLUSHED, node->slot, node->life);
+		node->n_flushed = node->n_ops;
 		return;
 	}
 	send_list(node, &node->after_flush);
-	if (!node->applying && node->commit > node->machine.index &&
-		node->synced > node->machine.index)
+	if (!node->applying && node->commit > node->machine.index)
 	{
 		node->applying = true;
 		event_push(sim.now_us + random_below(sim.options.apply_max_us + 1), EV_APPLY,
@@ -339,6 +355,11 @@ step_packet(struct node *node, const struct packet *packet)
 		event.u.proposed.count = packet->count;
 		event.u.proposed.term = packet->message.term;
 		node_step(node, &event, packet, packet->value);
+		if (random_chance(sim.options.awaited))
+		{
+			event = (struct raft_event) {.type = RAFT_AWAITED, .u.peer.peer = packet->from + 1};
+			node_step(node, &event, NULL, 0);
+		}
 		return;
 	}
 
@@ -447,6 +468,8 @@ node_turn(struct node *node)
 	if (sim.liveness && most < node->n_inbox)
 		most = node->n_inbox;
 	node->turn_due = false;
+	if (node->flushing)
+		return;					/* the end of that flush looks again */
 	disk_compact(node);
 	if (random_chance(512))
 		step_timer(node);
@@ -455,7 +478,7 @@ node_turn(struct node *node)
 		struct item item;
 
 		/* Log and state are replaced only while nothing waits for the disk. */
-		if (sim.items[node->inbox_head].kind == ITEM_SNAPSHOT && node->n_ops > 0 && !node->muted)
+		if (copy_is_next(node) && node->n_ops > 0 && !node->muted)
 			break;
 		item = inbox_take(node);
 		if (item.kind == ITEM_DURABLE && node->n_inbox > 0 &&

@@ -200,19 +200,21 @@ check_abdication(const struct node *node, const struct raft_event *event, raft_t
 static void
 check_quorum(const struct node *node, const struct raft_update *update, raft_index index)
 {
+	bool		leads = node->state == RAFT_LEADER || update->state == RAFT_LEADER;
 	raft_index	at;
 	uint64_t	chain = log_chain(&node->log, index);
 	const struct raft_config *config;
 	uint32_t	holders = 0;
 	uint32_t	i;
 
-	if (node->state != RAFT_LEADER && update->state != RAFT_LEADER)
-		fail(SIM_SAFETY, "node %u, no leader, is the first to commit %llu", node->slot + 1,
-			 LLU(index));
 	if (log_term(&node->log, index) != update->term)
 		fail(SIM_SAFETY, "node %u commits entry %llu of term %llu by counting in term %llu",
 			 node->slot + 1, LLU(index), LLU(log_term(&node->log, index)), LLU(update->term));
-	config = &sim.configs[log_config_at(&node->log, node->log.last, &at)];
+	config = &sim.configs[log_config_at(&node->log, leads ? node->log.last : index, &at)];
+	if (!leads && (config_voters(config) != 3 || at > sim.n_committed))
+		fail(SIM_SAFETY, "node %u, no leader, is the first to commit %llu, with %u voters since %llu",
+			 node->slot + 1, LLU(index), config_voters(config), LLU(at));
+	sim.stats.follower_commits += !leads;
 	for (i = 0; i < config->n_members; i++)
 		if (config->members[i].role == RAFT_VOTER)
 			holders += log_holds(&sim.nodes[config->members[i].id - 1].disk, index, chain);

@@ -38,6 +38,7 @@
  *		stop N					crash without a word, but keep the disk
  *		propose N COUNT [term=T]
  *		read N ID[..ID] | config N 1v,2v | transfer N M | link-down N M
+ *		awaited N M				clients of M wait for N's last entry
  *		compact N I | install N M	N forgets its log up to I; N gets M's copy
  *		durable N I T			N's disk reports I.T once more
  *		disk-failed N | wipe N I	N's disk fails; N's log loses I and all after
@@ -294,6 +295,11 @@ run_event(struct node *node, char **words, int n_words)
 	else if (strcmp(name, "link-down") == 0)
 	{
 		event.type = RAFT_LINK_DOWN;
+		event.u.peer.peer = number;
+	}
+	else if (strcmp(name, "awaited") == 0)
+	{
+		event.type = RAFT_AWAITED;
 		event.u.peer.peer = number;
 	}
 	else if (strcmp(name, "compact") == 0)

@@ -157,6 +157,8 @@ say_message(const struct raft_message *m, const struct disk *from)
 			ADD(" match %llu", U(m->match));
 			break;
 	}
+	if ((m->type == RAFT_MSG_APPEND || m->type == RAFT_MSG_READ_REPLY) && m->match != 0)
+		ADD(" announces %llu", U(m->match));
 	if (m->after_flush)
 		ADD(" (after flush)");
 	say("%s", text);
