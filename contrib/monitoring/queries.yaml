@@ -111,7 +111,7 @@ store_raft:
         description: "leaders this node has seen, one a term"
     - log_writes_total:
         usage: "COUNTER"
-        description: "durable transactions of the log, each with one flush"
+        description: "flushes of the log"
     - log_entries_total:
         usage: "COUNTER"
         description: "entries they wrote"

@@ -39,7 +39,7 @@ COMMENT ON COLUMN store.stat_raft.is_leader IS 'does this node lead?';
 COMMENT ON COLUMN store.stat_raft.leader_id IS 'null if no leader is known';
 COMMENT ON COLUMN store.stat_raft.term IS 'current Raft term';
 COMMENT ON COLUMN store.stat_raft.first_index IS 'first entry in the Raft log';
-COMMENT ON COLUMN store.stat_raft.last_index IS 'last entry flushed on this node';
+COMMENT ON COLUMN store.stat_raft.last_index IS 'last entry in the Raft log';
 COMMENT ON COLUMN store.stat_raft.commit_index IS 'last entry known to be committed';
 COMMENT ON COLUMN store.stat_raft.uncommitted_entries IS
 	'in the log, and not known to be on a majority';
@@ -52,8 +52,7 @@ COMMENT ON COLUMN store.stat_raft.inbox_bytes IS
 COMMENT ON COLUMN store.stat_raft.dropped_messages IS 'peer messages dropped by a full inbox';
 COMMENT ON COLUMN store.stat_raft.elections IS 'elections started by this node';
 COMMENT ON COLUMN store.stat_raft.leaders IS 'leaders this node has seen, one a term';
-COMMENT ON COLUMN store.stat_raft.log_writes IS
-	'durable transactions of the log, each with one flush';
+COMMENT ON COLUMN store.stat_raft.log_writes IS 'flushes of the log';
 COMMENT ON COLUMN store.stat_raft.log_entries IS 'entries they wrote';
 COMMENT ON COLUMN store.stat_raft.log_bytes IS 'data of entries that were added';
 COMMENT ON COLUMN store.stat_raft.log_append_time IS 'spent writing rows, in ms';

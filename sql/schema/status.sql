@@ -37,7 +37,7 @@ COMMENT ON COLUMN store.status.state IS
 COMMENT ON COLUMN store.status.term IS 'current Raft term';
 COMMENT ON COLUMN store.status.leader IS 'its name; null if no leader is known';
 COMMENT ON COLUMN store.status.first_index IS 'first entry in the Raft log';
-COMMENT ON COLUMN store.status.last_index IS 'last entry flushed on this node';
+COMMENT ON COLUMN store.status.last_index IS 'last entry in the Raft log';
 COMMENT ON COLUMN store.status.commit_index IS 'last entry known to be committed';
 COMMENT ON COLUMN store.status.applied_index IS 'last entry applied to the tables';
 COMMENT ON COLUMN store.status.compacted_revision IS 'oldest revision from which a watch resumes';

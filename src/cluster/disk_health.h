@@ -38,8 +38,8 @@ extern raft_id disk_health_tend(const struct raft *node, const struct raft_updat
 extern bool disk_health_is_low(void);
 
 /*
- * A leader's disk holds up every write of every client, and a slow one is not
- * noticed by the others as a dead one is (etcd#7617).  It hands over after
+ * With a slow disk on the leader, every write needs more of the others, and they
+ * do not notice it as they do a dead one (etcd#7617).  It hands over after
  * several writes in a row that took longer than half an election timeout; and
  * then not again for a while, in case all disks are like that.
  *

@@ -31,6 +31,7 @@ typedef enum WorkerKind
 	WORKER_RESOLVER,
 	WORKER_ETCD,
 	WORKER_CLUSTER,
+	WORKER_FLUSH,
 	N_WORKERS
 } WorkerKind;
 
@@ -154,9 +155,12 @@ typedef struct SharedProgress
 	/* the beginning of the cluster's id, enough to tell it from others; raft worker */
 	pg_atomic_uint64 cluster;
 
-	/* the log, and its committed and locally durable part; raft worker */
+	/* what the log tables have, and the committed part of it; raft worker */
 	pg_atomic_uint64 last_index;
 	pg_atomic_uint64 commit_index;
+
+	/* the WAL position up to which the flush worker is to flush; raft worker */
+	pg_atomic_uint64 flush_wanted;
 
 	/*
 	 * Up to where a leader expects its log to be committed soon, so that the apply worker
@@ -324,14 +328,15 @@ extern TimestampTz status_worker_waits_since(WorkerKind kind);
  *	 earlier ones, which is covered by every index that comes with a lease.
  *
  * - What this leader commits is acknowledged only after it says so: to other
- *	 members in a message, to its own apply worker by commit_index.  Both come
+ *	 members in a message, to its own apply worker by commit_index.  A message
+ *	 that lets a follower commit more revokes the lease.  All of them come
  *	 after the full barrier, so the acknowledgement, the request that followed
  *	 it, and "load index" come after "store index".  If a backend sees an until
  *	 at all, the pair of the other two barriers lets it see the index that goes
  *	 with it or a later one, and indexes only grow.
  *
  * lease_index is what the core calls committed.  It may be ahead of
- * commit_index, which also waits for this node's own disk.
+ * commit_index, which also waits for this node's log tables.
  */
 extern void status_publish_lease(uint64 until_ms, uint64 index);
 extern uint64 status_read_lease(uint64 *index);

@@ -17,23 +17,66 @@
 #include "ipc/request.h"
 #include "ipc/watchers.h"
 
-/* The batch on its way, or the last one that was, of this term. */
+/* The fastest commit is remembered for one to two such periods. */
+#define PERIOD_MS	5000
+
+/* The clock counts milliseconds, so this is at least one. */
+#define MIN_GATHERING_MS	2
+
+/* The last batch of this term. */
 static struct
 {
 	uint64		term;
 	uint64		last_index;
 	uint64		proposed_ms;
 	uint64		committed_ms;	/* 0: not yet */
-	uint64		took_ms;		/* the batch before, until it was committed */
 	uint32		n_writes;
 	uint32		n_clients;		/* how many writes the next batch waits for */
 	bool		was_gathered;	/* see is_gathered() */
 	bool		was_near;		/* it followed the batch before closely */
 }			batch;
 
+/* How long batches take to commit.  One is timed at a time. */
+static struct
+{
+	uint64		index;			/* its last entry; 0: none is timed */
+	uint64		since_ms;
+	uint64		took_ms[2];		/* the last two, newest first */
+	uint64		fastest_ms[2];	/* in this period and the one before */
+	uint64		period;
+}			timing;
+
 /* When the apply worker was last woken, and whether it was not, since then. */
 static uint64 apply_woken_ms;
 static bool apply_waits;
+
+static void
+note_time(uint64 now_ms)
+{
+	uint64		took_ms = now_ms - timing.since_ms;
+	uint64		period = now_ms / PERIOD_MS;
+
+	if (timing.period != period)
+	{
+		timing.fastest_ms[1] = timing.period + 1 == period ? timing.fastest_ms[0] : took_ms;
+		timing.period = period;
+		timing.fastest_ms[0] = took_ms;
+	}
+	timing.fastest_ms[0] = Min(timing.fastest_ms[0], took_ms);
+	timing.took_ms[1] = timing.took_ms[0];
+	timing.took_ms[0] = took_ms;
+	timing.index = 0;
+}
+
+/* Return how long writes gather: the time spent queueing, times the slowdown that it causes. */
+static uint64
+gathering_ms(void)
+{
+	uint64		usual_ms = Min(timing.took_ms[0], timing.took_ms[1]);
+	uint64		fastest_ms = Min(usual_ms, Min(timing.fastest_ms[0], timing.fastest_ms[1]));
+
+	return MIN_GATHERING_MS + (usual_ms - fastest_ms) * usual_ms / Max(fastest_ms, 1);
+}
 
 void
 group_commit_note(uint64 now_ms, uint64 term, uint64 commit_index)
@@ -43,7 +86,10 @@ group_commit_note(uint64 now_ms, uint64 term, uint64 commit_index)
 		memset(&batch, 0, sizeof(batch));
 		batch.term = term;
 		batch.proposed_ms = now_ms;
+		timing.index = 0;
 	}
+	if (timing.index != 0 && timing.index <= commit_index)
+		note_time(now_ms);
 	if (batch.committed_ms == 0 && batch.last_index <= commit_index)
 	{
 		batch.committed_ms = now_ms;
@@ -58,12 +104,13 @@ is_full(void)
 		proposals.bytes_waiting >= GROUP_COMMIT_BYTES;
 }
 
+/* Return until when writes gather for the next batch. */
 static uint64
 wait_until(void)
 {
-	uint64		took_ms = batch.committed_ms - batch.proposed_ms;
-
-	return batch.committed_ms + Min(took_ms + 1, GROUP_COMMIT_WAIT_MS);
+	if (batch.committed_ms == 0)
+		return batch.proposed_ms + gathering_ms();
+	return batch.committed_ms + Min(gathering_ms(), GROUP_COMMIT_WAIT_MS);
 }
 
 bool
@@ -73,8 +120,8 @@ group_commit_is_due(uint64 now_ms)
 		return false;
 	if (is_full())
 		return true;
-	return batch.committed_ms != 0 &&
-		(proposals.n_waiting >= batch.n_clients || now_ms >= wait_until());
+	return now_ms >= wait_until() ||
+		(batch.committed_ms != 0 && proposals.n_waiting >= batch.n_clients);
 }
 
 /*
@@ -102,8 +149,11 @@ group_commit_proposed(uint64 now_ms, const LogEntry *entries, uint32 n, uint64 l
 	batch.was_gathered = is_gathered(entries, n);
 	batch.was_near = batch.committed_ms == 0 ||
 		now_ms < batch.committed_ms + GROUP_COMMIT_NEAR_MS;
-	if (batch.committed_ms != 0)
-		batch.took_ms = batch.committed_ms - batch.proposed_ms;
+	if (timing.index == 0)
+	{
+		timing.index = last_index;
+		timing.since_ms = now_ms;
+	}
 	batch.n_writes = n;
 	batch.last_index = last_index;
 	batch.proposed_ms = now_ms;
@@ -123,20 +173,23 @@ group_commit_patience(uint64 now_ms)
 {
 	if (!batch.was_near)
 		return 0;
-	return batch.committed_ms != 0 ? now_ms + GROUP_COMMIT_SPARE_MS :
-		batch.proposed_ms + 2 * batch.took_ms + GROUP_COMMIT_NEAR_MS;
+	return timing.index == 0 ? now_ms + GROUP_COMMIT_SPARE_MS :
+		timing.since_ms + 2 * timing.took_ms[0] + GROUP_COMMIT_NEAR_MS;
 }
 
 uint64
 group_commit_deadline(uint64 now_ms)
 {
-	uint64		deadline = wait_until();
+	uint64		near_until = batch.committed_ms + GROUP_COMMIT_NEAR_MS;
+	uint64		deadline = 0;
 
-	if (batch.committed_ms == 0)
-		return 0;
-	if (proposals.n_waiting == 0)
-		deadline = batch.was_near ? batch.committed_ms + GROUP_COMMIT_NEAR_MS : 0;
-	return deadline > now_ms ? deadline : 0;
+	/* Writes that are dozed through are not counted yet. */
+	if (now_ms < wait_until() && (proposals.n_waiting > 0 || group_commit_wants(now_ms) > 0))
+		deadline = wait_until();
+	if (batch.was_near && batch.committed_ms != 0 && proposals.n_waiting == 0 &&
+		now_ms < near_until && (deadline == 0 || near_until < deadline))
+		deadline = near_until;
+	return deadline;
 }
 
 uint32
@@ -144,11 +197,11 @@ group_commit_wants(uint64 now_ms)
 {
 	uint32		n = proposals.n_waiting;
 
+	if (now_ms >= wait_until())
+		return 0;
 	if (batch.committed_ms == 0)
 		return GROUP_COMMIT_WRITES - Min(n, GROUP_COMMIT_WRITES - 1);
-	if (now_ms < wait_until() && n + 1 < batch.n_clients)
-		return batch.n_clients - n;
-	return 0;
+	return n + 1 < batch.n_clients ? batch.n_clients - n : 0;
 }
 
 bool

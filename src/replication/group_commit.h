@@ -3,18 +3,16 @@
  * group_commit.h
  *	  Group commit: when the leader proposes what has gathered.
  *
- * A batch costs each member a flush, a message and an answer, however much is
- * in it.  So what arrives while a batch is on its way gathers, and is the next
- * batch once that one is committed.  The clients whose writes have just been
- * committed are about to come back.  So the next batch
- * waits for as many more writes: about as long as the last batch took to
- * commit, and never longer than GROUP_COMMIT_WAIT_MS.  A lone client never waits,
- * and the more clients there are, the larger the batches.  What fills
- * a batch is not held back.
+ * A batch costs each member a transaction, a message and an answer, however much
+ * is in it.  Larger batches pay only while processors or disks are busy, and then
+ * commits take longer than the fastest recent one.  So after a batch was proposed,
+ * writes gather for a time that grows with that difference, or until the batch is
+ * committed.  Busy members thus have one batch at a time, and a long link many.
  *
- * This is what a database's group commit does (DeWitt et al., "Implementation
- * Techniques for Main Memory Database Systems", 1984), with the quorum's
- * answer as its clock instead of a delay.
+ * The clients whose writes have just been committed are about to come back.  So
+ * after a commit the next batch waits for as many more writes: for the same time,
+ * and never longer than GROUP_COMMIT_WAIT_MS.  A lone client never waits.  What
+ * fills a batch is not held back.
  *
  * In the same way, as long as writes follow one another closely, what is
  * committed is told to the followers with the next batch, and not by a message

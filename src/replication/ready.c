@@ -3,9 +3,9 @@
  * ready.c
  *	  The duties of one iteration of the raft worker: here writes become durable.
  *
- * If the durable step fails, that is an ERROR, which ends the worker: what a
- * failed flush left behind is unknown, so the write is never tried again.  The
- * new worker starts from what the disk has.
+ * If a write fails, that is an ERROR, which ends the worker: the write is never
+ * tried again.  The new worker starts from what the tables have, which its first
+ * commit makes durable.
  *
  * Copyright (c) 2026, store contributors
  *
@@ -23,6 +23,7 @@
 #include "replication/incarnation.h"
 #include "common/stats.h"
 #include "replication/log_cache.h"
+#include "replication/log_flush.h"
 #include "utils/memutils.h"
 #include "ipc/worker.h"
 
@@ -31,7 +32,7 @@ static struct
 	/* what stays */
 	uint64		written;		/* the last entry in the tables */
 	uint64		commit;
-	uint64		write_ms;		/* how long the last write took */
+	uint64		write_ms;		/* how long the last flush took */
 	uint64		awaited;		/* the last entry of a leader's write, ... */
 	uint64		awaited_since_ms;
 	uint64		commit_ms;		/* ... and how long it took to be committed */
@@ -72,6 +73,7 @@ ready_init(uint64 last_index)
 	ready.max_deferred = RAFT_MAX_MESSAGES;
 	ready.deferred = palloc(ready.max_deferred * sizeof(struct raft_message));
 	log_cache_init(last_index);
+	log_flush_init(last_index);
 
 	/* What the worker before us was writing is gone if it did not get to its end. */
 	note_taken_back();
@@ -117,6 +119,7 @@ truncate(uint64 from)
 	if (from <= ready.written)
 	{
 		note_taken_back();
+		log_flush_truncate(from);
 		ready.written = from - 1;
 		if (ready.truncate_from == 0 || from < ready.truncate_from)
 			ready.truncate_from = from;
@@ -241,13 +244,14 @@ let_apply_go_ahead(uint64 written_before)
 	status_wake(WORKER_APPLY);
 }
 
-/* Do duty 2 in one transaction.  Its commit is the flush. */
+/*
+ * Do duty 2 in one transaction.  Terms, votes and truncations are rare, and are waited for,
+ * so that no later step or flush has to reckon with them.
+ */
 static void
-make_durable(void)
+write_duties(void)
 {
 	uint64		written = ready.written;
-	uint64		append_time;
-	uint64		flush_time;
 	instr_time	start;
 
 	INSTR_TIME_SET_CURRENT(start);
@@ -258,31 +262,38 @@ make_durable(void)
 		log_store_save_vote(ready.term, ready.vote);
 	write_log();
 	incarnation_save_applied();
-	append_time = stats_lap(&start);
-	let_apply_go_ahead(written);
-	worker_commit();
-	flush_time = stats_lap(&start);
-
-	stats_add(STAT_LOG_WRITES, 1);
+	stats_add(STAT_LOG_APPEND_TIME, stats_lap(&start));
 	stats_add(STAT_LOG_ENTRIES, ready.written - written);
-	stats_add(STAT_LOG_APPEND_TIME, append_time);
-	stats_add(STAT_LOG_FLUSH_TIME, flush_time);
-	stats_add_time(STAT_TIME_FLUSH, flush_time);
-	ready.write_ms = (append_time + flush_time) / 1000;
+	let_apply_go_ahead(written);
+	log_flush_commit(ready.written, ready.save_vote || ready.truncate_from != 0);
+
+	log_cache_trim(ready.written);
 	ready.truncate_from = 0;
 	ready.save_vote = false;
+}
+
+static bool
+find_durable(const struct raft *node, raft_index *index, raft_term *term)
+{
+	if (!log_flush_poll(&ready.write_ms))
+		return false;
+	*index = log_flush_durable();
+	*term = raft_term_at(node, *index);
+	return true;
 }
 
 bool
 ready_flush(const struct raft *node, raft_index *index, raft_term *term)
 {
-	bool		wrote = (ready.written < log_cache_last());
+	/* A flush that has ended is acknowledged before the next write takes its time. */
+	if (find_durable(node, index, term))
+		return true;
 
 	send_queue_pump(node, ready.term, ready.state == RAFT_LEADER);
 	read_index_wake();
 
-	if (wrote || ready.save_vote || ready.truncate_from != 0)
-		make_durable();
+	if (ready.written < log_cache_last() || ready.save_vote || ready.truncate_from != 0)
+		write_duties();
 
 	if (ready.n_deferred > 0)
 	{
@@ -291,13 +302,7 @@ ready_flush(const struct raft *node, raft_index *index, raft_term *term)
 		ready.n_deferred = 0;
 		send_queue_pump(node, ready.term, ready.state == RAFT_LEADER);
 	}
-
-	if (!wrote)
-		return false;
-	log_cache_trim(ready.written);
-	*index = ready.written;
-	*term = raft_term_at(node, ready.written);
-	return true;
+	return find_durable(node, index, term);
 }
 
 bool

@@ -3,7 +3,7 @@
  * ready.h
  *	  The duties of one iteration of the raft worker: here writes become durable.
  *
- * However many events it steps through the core, it costs one flush of the
+ * However many events it steps through the core, it costs one write to the
  * log at the most.  The order of duties is the one that raft.h prescribes.
  *
  *-------------------------------------------------------------------------
@@ -30,22 +30,22 @@ extern void ready_restore(struct raft *node, const RaftLogContents *contents,
 extern void ready_absorb(const struct raft_update *update, const LogEntry *entries);
 
 /*
- * Carry the duties out, up to and including the messages that promise
- * durability.  Returns true if the log is durable further than before, to
- * (*index, *term), which the core must be told.
+ * Carry the duties out, without waiting for appended entries to be flushed.
+ * Returns true if a flush has ended: the core must be told that the log is durable
+ * up to (*index, *term), and duties may be left for the next call.
  */
 extern bool ready_flush(const struct raft *node, raft_index *index, raft_term *term);
 
 /* Tell whether the disk knows the term, and the vote in it. */
 extern bool ready_term_is_durable(void);
 
-/* Return how long the last write to the log took, with its flush, in milliseconds. */
+/* Return how long the last flush of the log took, in milliseconds. */
 extern uint64 ready_write_ms(void);
 
-/* Return what is committed and durable here: the part that may be applied. */
+/* Return what is committed and in the tables: the part that may be applied. */
 extern uint64 ready_committed(void);
 
-/* Return the last entry that is durable here. */
+/* Return the last entry that is in the tables. */
 extern uint64 ready_written(void);
 
 #endif							/* STORE_READY_H */

@@ -10,7 +10,6 @@
 #include "replication/send_queue.h"
 
 #include "common/clock.h"
-#include "protocol/command.h"
 #include "replication/configuration.h"
 #include "replication/group_commit.h"
 #include "replication/log_cache.h"
@@ -33,7 +32,7 @@ typedef struct MemberQueue
 	bool		dropped;		/* since the core was last told */
 	uint64		sent_term;		/* of the last APPEND sent, and its round; 0: */
 	uint64		sent_round;		/* none since the connection was last up */
-	uint64		sent_commit;	/* the commit index that it carried */
+	uint64		sent_commit;	/* up to where it said or announced commits */
 	uint64		forwarded;		/* end of the last batch with a write of this member */
 	uint64		held_ms;		/* since when what is here waits; 0: it does not */
 	uint32		head;			/* oldest message */
@@ -114,6 +113,7 @@ merge_appends(struct raft_message *first, const struct raft_message *second)
 	first->n_entries += second->n_entries;
 	first->commit = second->commit;
 	first->context = second->context;
+	first->match = Max(first->match, second->match);
 	return true;
 }
 
@@ -260,7 +260,7 @@ send_chunk(const struct raft *node, MemberQueue *queue, struct raft_message *mes
 	{
 		queue->sent_term = message->term;
 		queue->sent_round = message->context;
-		queue->sent_commit = message->commit;
+		queue->sent_commit = Max(message->commit, message->match);
 	}
 	return whole;
 }
@@ -273,18 +273,12 @@ is_stale(const struct raft_message *message, uint64 term, bool leader)
 }
 
 void
-send_queue_note_origins(const LogEntry *entries, uint32 n, uint64 last_index)
+send_queue_note_origin(uint64 member, uint64 last_index)
 {
-	for (uint32 i = 0; i < n; i++)
-	{
-		RequestId	request;
-		MemberQueue *queue;
+	MemberQueue *queue = find_queue(member);
 
-		if (command_request(entries[i].data, entries[i].length, &request) &&
-			request.origin != 0 && request.origin != this_node.id &&
-			(queue = find_queue(request.origin)) != NULL)
-			queue->forwarded = last_index;
-	}
+	if (queue != NULL)
+		queue->forwarded = last_index;
 }
 
 /* Tell whether an APPEND only has a commit index, for which no writer on that member waits. */

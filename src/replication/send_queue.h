@@ -46,7 +46,7 @@ extern void send_queue_clear(uint64 peer);
 /* Return the next member to which something was dropped since the last call, or 0. */
 extern uint64 send_queue_next_dropped(void);
 
-/* Note which members forwarded the writes of a batch: they learn of its commit at once. */
-extern void send_queue_note_origins(const LogEntry *entries, uint32 n, uint64 last_index);
+/* Note that a member forwarded a write of a batch: it learns of its commit at once. */
+extern void send_queue_note_origin(uint64 member, uint64 last_index);
 
 #endif							/* STORE_SEND_QUEUE_H */

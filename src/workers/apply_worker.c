@@ -14,7 +14,7 @@
  * its transaction until a majority has it.
  *
  * Its commits are asynchronous: what they wrote can be made again from the
- * log, which is durable.
+ * log, which precedes them in the WAL.
  *
  * The apply worker may wait for a user's lock or a slow disk.  That delays
  * what users see, and nothing else.  Trouble ends it, and it starts again with

@@ -8,6 +8,7 @@
  * wait for it, where a worker could only fail.  A worker that ends, for whatever
  * reason, is started again, at most once a second.  The resolver and the copy,
  * etcd and cluster workers are started only when there is something for them to do.
+ * The flush worker only saves time, so it runs only while no other lacks a slot.
  *
  * As it waits for nothing, it also looks whether the others get on, and which
  * sessions block them.
@@ -64,8 +65,11 @@ static WorkerEntry workers[] = {
 	{WORKER_COPY, "store copy worker", "store_copy_main", NULL, 0},
 	{WORKER_RESOLVER, "store resolver", "store_resolver_main", NULL, 0},
 	{WORKER_ETCD, "store etcd worker", "store_etcd_main", NULL, 0},
-	{WORKER_CLUSTER, "store cluster worker", "store_cluster_main", NULL, 0}
+	{WORKER_CLUSTER, "store cluster worker", "store_cluster_main", NULL, 0},
+	{WORKER_FLUSH, "store flush worker", "store_flush_main", NULL, 0}
 };
+
+static WorkerEntry *const flush_worker = &workers[lengthof(workers) - 1];
 
 static void
 describe_worker(BackgroundWorker *worker, const char *type, const char *function)
@@ -186,6 +190,34 @@ is_needed(WorkerEntry *entry, uint64 now)
 	return true;
 }
 
+static void
+forget_if_stopped(WorkerEntry *entry)
+{
+	pid_t		pid;
+
+	if (entry->handle != NULL && GetBackgroundWorkerPid(entry->handle, &pid) == BGWH_STOPPED)
+	{
+		pfree(entry->handle);
+		entry->handle = NULL;
+	}
+}
+
+static void
+do_without_flush_worker(uint64 now)
+{
+	static bool reported = false;
+
+	if (flush_worker->handle != NULL)
+		TerminateBackgroundWorker(flush_worker->handle);
+	flush_worker->start_at = now + SLOT_RETRY_MS;
+	if (!reported)
+		ereport(LOG,
+				(errmsg("no background worker slot is left for the %s", flush_worker->type),
+				 errdetail("Writes are slower without it."),
+				 errhint("You might need to increase max_worker_processes.")));
+	reported = true;
+}
+
 /*
  * Forget workers that have ended, start those that are due.  Returns how long
  * to sleep at most.
@@ -196,17 +228,12 @@ tend_workers(void)
 	uint64		now = monotonic_ms();
 	long		sleep_ms = WATCH_MS;
 
+	forget_if_stopped(flush_worker);
 	for (int i = 0; i < lengthof(workers); i++)
 	{
 		WorkerEntry *entry = &workers[i];
-		pid_t		pid;
 
-		if (entry->handle != NULL &&
-			GetBackgroundWorkerPid(entry->handle, &pid) == BGWH_STOPPED)
-		{
-			pfree(entry->handle);
-			entry->handle = NULL;
-		}
+		forget_if_stopped(entry);
 		if (entry->handle != NULL || !is_needed(entry, now))
 			continue;
 
@@ -222,6 +249,13 @@ tend_workers(void)
 			entry->start_at = now + RESTART_MS;
 			if (start_worker(entry))
 				continue;
+			if (entry == flush_worker || flush_worker->handle != NULL)
+			{
+				/* If it has the slot, its end wakes us. */
+				entry->start_at = now;
+				do_without_flush_worker(now);
+				continue;
+			}
 			status_set_problem(WORKER_LAUNCHER,
 							   "no free background worker slot: increase max_worker_processes");
 			ereport(LOG,
@@ -234,13 +268,14 @@ tend_workers(void)
 	return sleep_ms;
 }
 
-/* Tell whether every worker is there for which there is something to do. */
+/* Tell whether every worker is there without which something stays undone. */
 static bool
 all_running(void)
 {
 	for (int i = 0; i < lengthof(workers); i++)
 	{
-		if (workers[i].handle == NULL && is_needed(&workers[i], monotonic_ms()))
+		if (&workers[i] != flush_worker && workers[i].handle == NULL &&
+			is_needed(&workers[i], monotonic_ms()))
 			return false;
 	}
 	return true;

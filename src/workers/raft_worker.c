@@ -6,12 +6,12 @@
  * One loop.  An iteration gathers what has happened (messages and requests from
  * the queue, the clock, broken connections, the apply worker's progress), steps
  * the core through it, carries out the duties that follow (ready.c), and sleeps
- * until something happens or is due.  Everything that arrived while one was
- * being flushed is the next one's batch.
+ * until something happens or is due.
  *
- * The worker waits for its own disk, and for no socket and no session.  There are two
- * exceptions: a lock on the log's tables, until the launcher has ended who holds it, and
- * a copy that is being installed, because the copy worker then has the log.
+ * The worker waits for no socket and no session, and for its disk only on rare occasions
+ * such as elections (log_flush.h).  It does wait for a lock on the log's tables, until the
+ * launcher has ended who holds it, and for a copy that is being installed, because the copy
+ * worker then has the log.
  *
  * Copyright (c) 2026, store contributors
  *
@@ -19,7 +19,6 @@
  */
 #include "workers/worker_start.h"
 
-#include "cluster/lock_conflict.h"
 #include "common/clock.h"
 #include "common/pg_prng.h"
 #include "common/release.h"
@@ -33,6 +32,7 @@
 #include "miscadmin.h"
 #include "replication/send_queue.h"
 #include "replication/group_commit.h"
+#include "replication/log_flush.h"
 #include "replication/proposals.h"
 #include "cluster/membership_change.h"
 #include "ipc/read_index.h"
@@ -51,7 +51,7 @@
 #include "transport/transport.h"
 #include "replication/ready.h"
 #include "utils/memutils.h"
-#include "workers/purge.h"
+#include "workers/log_compaction.h"
 
 /* What one iteration takes from the queue before it looks at the clock again. */
 #define MAX_RECORDS	4096
@@ -65,11 +65,8 @@
 /* The first requests to fetch a copy are ignored: one may be stale after an install. */
 #define COPY_BEATS	3
 
-/* How often the log is looked at for segments to empty. */
-#define COMPACT_MS		1000
-
-/* While a copy is sent, the log behind it is kept: so many times a segment. */
-#define HELD_SEGMENTS	4
+/* Older members would answer a read before its announced index is committed. */
+#define ANNOUNCEMENTS_VERSION	3
 
 static struct
 {
@@ -84,7 +81,6 @@ static struct
 	uint64		applied_term;	/* what proposals_sweep() was told */
 	uint64		leader_commit;	/* the first commit index received from a leader */
 	uint64		published_ms;
-	uint64		compacted_ms;
 	uint64		membership_index;	/* of the published one */
 	bool		membership_known;
 	bool		state_changed;	/* worth publishing at once */
@@ -388,6 +384,29 @@ writes_are_due(uint64 now)
 	return !worker.refused && group_commit_is_due(now);
 }
 
+/* Tell the core and the send queue which other members wait for the batch just proposed. */
+static void
+note_origins(uint32 n)
+{
+	uint64		origin = 0;
+
+	for (uint32 i = 0; i < n; i++)
+	{
+		RequestId	request;
+
+		if (!command_request(worker.batch[i].data, worker.batch[i].length, &request) ||
+			request.origin == 0 || request.origin == this_node.id || request.origin == origin)
+			continue;
+		origin = request.origin;
+		send_queue_note_origin(origin, raft_last_index(&worker.node));
+		if (status_version() >= ANNOUNCEMENTS_VERSION)
+		{
+			new_event(RAFT_AWAITED)->u.peer.peer = origin;
+			step(NULL);
+		}
+	}
+}
+
 static void
 propose_writes(void)
 {
@@ -406,8 +425,8 @@ propose_writes(void)
 			proposals_refused(n);
 		else
 		{
-			send_queue_note_origins(worker.batch, n, worker.update.append_last);
 			group_commit_proposed(worker.now_ms, worker.batch, n, worker.update.append_last);
+			note_origins(n);
 			proposals_proposed(n, term);
 		}
 	}
@@ -471,8 +490,10 @@ tend_members(void)
 static void
 compare_states(void)
 {
+	/* The others take it that no crash can shorten our log below what we tell them. */
 	uint64		index = divergence_tend(worker.update.state == RAFT_LEADER,
-										worker.applied_index, worker.now_ms);
+										Min(worker.applied_index, log_flush_durable()),
+										worker.now_ms);
 
 	if ((index == 0 && !pg_atomic_read_u32(&progress->lost)) || worker.removed)
 		return;
@@ -629,57 +650,23 @@ flush_duties(void)
 	}
 }
 
-/*
- * Return up to where the log may go: what is applied here and every member
- * has.  Without space in the rotation the oldest segment goes, and who needed
- * it gets a copy.
- */
-static uint64
-find_unneeded_log(void)
-{
-	uint64		applied = worker.applied_index;
-	uint64		oldest = log_store_overflow(copy_held_index() != 0 ? HELD_SEGMENTS : 1);
-
-	return Max(Min(applied, raft_needed_index(&worker.node) - 1), Min(oldest, applied));
-}
-
-/*
- * Empty log segments, as late as rotation and disk allow, for members that join
- * or come back.
- */
 static void
 compact_log(void)
 {
 	uint64		base_term;
-	uint64		base_index;
-	uint64		up_to;
+	uint64		base_index = log_compaction_tend(&worker.node, worker.applied_index,
+												 worker.now_ms, &base_term);
 
-	if (worker.now_ms - worker.compacted_ms < COMPACT_MS)
+	if (base_index == 0)
 		return;
-	worker.compacted_ms = worker.now_ms;
-	up_to = purge_log_index(worker.now_ms);
-	up_to = copy_held_index() != 0 ? 0 : Min(up_to, worker.applied_index);
-	if (log_store_is_crowded() || disk_health_is_low())
-		up_to = Max(up_to, find_unneeded_log());
-	else if (up_to == 0)
-		return;
-
-	worker_begin("emptying log segments");
-	base_index = log_store_compact(up_to, &base_term);
-	if (base_index == 0 && disk_health_is_low())
-		lock_conflict_stop_users(log_store_oldest());
-	worker_commit();
-	if (base_index != 0)
-	{
-		new_event(RAFT_COMPACTED);
-		worker.event.u.position.index = base_index;
-		worker.event.u.position.term = base_term;
-		step(NULL);
-	}
+	new_event(RAFT_COMPACTED);
+	worker.event.u.position.index = base_index;
+	worker.event.u.position.term = base_term;
+	step(NULL);
 }
 
 /*
- * Lend the log to the copy worker to replace log and state; all is on disk
+ * Lend the log to the copy worker to replace log and state; all is in the tables
  * here.  If that succeeds, a new epoch begins and this process ends.
  */
 static void
@@ -717,6 +704,7 @@ sleep_until_due(void)
 	if (worker.update.leader != 0 && !worker.read_refused)
 		due = earlier(due, read_index_deadline(now, store_election_timeout));
 	due = earlier(due, group_commit_apply_deadline());
+	due = earlier(due, log_flush_deadline());
 	if (standing_published() == STANDING_CATCHING_UP)
 		due = earlier(due, now + PUBLISH_MS);
 	if (worker.update.state == RAFT_LEADER)
@@ -776,6 +764,7 @@ run_once(void)
 	/* The next raft worker has to know of each term in which this one asked. */
 	if (!ready_term_is_durable())
 		flush_duties();
+	publish_progress();
 	if (worker.update.state == RAFT_LEADER)
 		propose_writes();
 	else if (worker.update.leader != 0)

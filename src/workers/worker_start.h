@@ -16,6 +16,7 @@
 /* Run the workers; found by name by the postmaster. */
 extern PGDLLEXPORT void store_launcher_main(Datum arg);
 extern PGDLLEXPORT void store_raft_main(Datum arg);
+extern PGDLLEXPORT void store_flush_main(Datum arg);
 extern PGDLLEXPORT void store_apply_main(Datum arg);
 extern PGDLLEXPORT void store_notify_main(Datum arg);
 extern PGDLLEXPORT void store_copy_main(Datum arg);

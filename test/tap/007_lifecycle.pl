@@ -11,7 +11,8 @@ use Test::More;
 # Far above what any of this should take; a hang is what it is about.
 my $PROMPT = 60;
 
-my @WORKERS = ('store apply worker', 'store launcher', 'store notify worker', 'store raft worker');
+my @WORKERS = ('store apply worker', 'store flush worker', 'store launcher', 'store notify worker',
+	'store raft worker');
 
 # There comes to be one process of each kind.
 sub workers_are_there
