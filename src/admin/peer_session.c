@@ -90,6 +90,19 @@ refuse_message(const Refusal *refusal)
 			 errhidestmt(true)));
 }
 
+/*
+ * Give a message to the raft worker.  Waiting for space slows the sender down, whereas a lost
+ * APPEND makes all that follow it useless.  Do not wait again for a worker that stands still.
+ */
+static void
+hand_on(const char *data, Size length)
+{
+	static bool was_taken = true;
+
+	was_taken = raft_queue_put_by(monotonic_ms() + (was_taken ? store_election_timeout : 0),
+								  QUEUED_MESSAGE, NULL, data, length, false);
+}
+
 Datum
 store_raft_receive(PG_FUNCTION_ARGS)
 {
@@ -109,7 +122,7 @@ store_raft_receive(PG_FUNCTION_ARGS)
 		refuse_message(&refusal);
 
 	reserved_connections_add_role(GetUserId());
-	(void) raft_queue_put(QUEUED_MESSAGE, NULL, data, length);
+	hand_on(data, length);
 	pfree(data);
 	PG_RETURN_VOID();
 }
@@ -215,7 +228,7 @@ relay_stream(Refusal *refusal)
 		}
 		else if (message_check(data, &length, store_peer_member, refusal))
 		{
-			(void) raft_queue_put(QUEUED_MESSAGE, NULL, data, length);
+			hand_on(data, length);
 			n_taken++;
 		}
 		else

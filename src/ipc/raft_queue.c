@@ -191,14 +191,18 @@ put(QueuedKind kind, const RequestId *request, const char *data, Size length,
 	return true;
 }
 
-bool
-raft_queue_put(QueuedKind kind, const RequestId *request, const char *data, Size length)
+static bool
+count_loss(QueuedKind kind, bool done)
 {
-	bool		done = put(kind, request, data, length, false);
-
 	if (!done && kind == QUEUED_MESSAGE)
 		pg_atomic_fetch_add_u64(&queue->dropped, 1);
 	return done;
+}
+
+bool
+raft_queue_put(QueuedKind kind, const RequestId *request, const char *data, Size length)
+{
+	return count_loss(kind, put(kind, request, data, length, false));
 }
 
 bool
@@ -215,7 +219,7 @@ raft_queue_put_by(uint64 deadline, QueuedKind kind, const RequestId *request,
 			break;
 	}
 	ConditionVariableCancelSleep();
-	return done;
+	return count_loss(kind, done);
 }
 
 void
