@@ -46,6 +46,8 @@ HBA_BLOCK = re.compile(rb"^# BEGIN storectl\n.*?^# END storectl\n", re.M | re.S)
 STORE_WORKERS = 9
 # Creating WAL segments stalls commits, so keep enough of them to recycle.
 WAL_MINIMUM_MB = {"min_wal_size": 2048, "max_wal_size": 4096}
+# A crashed member replays the WAL of at most 45 s.  Only PostgreSQL's defaults are replaced.
+CHECKPOINTS = {"checkpoint_timeout": ("300", "30s"), "checkpoint_completion_target": ("0.9", "0.5")}
 
 
 def unescape(quoted: str) -> str:
@@ -93,6 +95,8 @@ def initial_settings(server: Server) -> dict[str, str]:
     }
     for name, minimum in WAL_MINIMUM_MB.items():
         settings[name] = f"{max(minimum, int(server.setting(name)))}MB"
+    if all(server.setting(name) == default for name, (default, _) in CHECKPOINTS.items()):
+        settings |= {name: value for name, (_, value) in CHECKPOINTS.items()}
     sockets = server.setting("unix_socket_directories")
     if sockets == "/var/run/postgresql" and not os.access(sockets, os.W_OK):
         settings["unix_socket_directories"] = "/tmp"
