@@ -22,6 +22,9 @@
  * with "ok" or "error":
  *
  *	add NAME LISTEN TARGET	connections to port LISTEN go to NAME at port TARGET
+ *	link NAME LISTEN TARGET MS
+ *							the same for any protocol, also TLS: no rules, and a
+ *							delay of MS each way
  *	rule FROM TO KEY=N ...	"*" is every node; what is not named is 0:
  *		cut			nothing gets through, no FIN and no RST either
  *		delay		ms
@@ -51,6 +54,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#define MAX_MEMBERS			16
 #define MAX_CONNECTIONS		512
 #define MAX_CONTROLS		8
 #define HELLO_BYTES			2048
@@ -58,6 +62,7 @@
 /* A side that does not read stops the other one from sending more than this. */
 #define QUEUE_BYTES			(1024 * 1024)
 #define STALL_MS			1000
+#define MS					INT64_C(1000)
 
 #define SSL_REQUEST			80877103
 #define GSSENC_REQUEST		80877104
@@ -76,7 +81,7 @@ typedef struct Rule
 typedef struct Piece
 {
 	struct Piece *next;
-	int64_t		due_ms;
+	int64_t		due_us;
 	int			length;
 	int			sent;
 	char		bytes[];
@@ -88,8 +93,8 @@ typedef struct Flow
 	Piece	   *first;
 	Piece	   *last;
 	int			queued;			/* bytes */
-	int64_t		last_due_ms;	/* a stream keeps its order */
-	int64_t		free_ms;		/* when the rate allows more */
+	int64_t		last_due_us;	/* a stream keeps its order */
+	int64_t		free_us;		/* when the rate allows more */
 	bool		ended;			/* its source sends nothing more */
 } Flow;
 
@@ -109,6 +114,7 @@ typedef struct Member
 	char		name[64];
 	int			listener;
 	int			target_port;
+	bool		is_opaque;		/* its connections say nothing of their sender */
 } Member;
 
 typedef struct Control
@@ -120,12 +126,13 @@ typedef struct Control
 
 Check		check;
 
-static Member members[MAX_NODES];
+static Member members[MAX_MEMBERS];
 static int	n_members;
-static Rule rules[MAX_NODES][MAX_NODES];	/* from, to */
+static Rule rules[MAX_MEMBERS][MAX_MEMBERS];	/* from, to */
 static Connection connections[MAX_CONNECTIONS];
 static Control controls[MAX_CONTROLS];
 static Random chance;
+static int	link_ms;			/* TORTURE_LINK_MS: a delay in addition to every rule */
 static struct
 {
 	long		connections;
@@ -214,7 +221,7 @@ accept_connection(int member)
 		connection->used = true;
 		connection->fd[0] = fd;
 		connection->fd[1] = -1;
-		connection->node[0] = -1;
+		connection->node[0] = members[member].is_opaque ? member : -1;
 		connection->node[1] = member;
 		(void) setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof(one));
 		stats.connections++;
@@ -295,27 +302,27 @@ queue_piece(Connection *connection, int side, const void *bytes, int length)
 	const Rule *rule = rule_of(connection, side);
 	Flow	   *flow = &connection->flow[side];
 	Piece	   *piece = allocate(sizeof(Piece) + (size_t) length);
-	int64_t		now = now_ms();
+	int64_t		now = now_us();
 
-	piece->due_ms = now + rule->delay;
+	piece->due_us = now + MS * (link_ms + rule->delay);
 	if (rule->jitter > 0)
-		piece->due_ms += random_int(&chance, 0, rule->jitter);
+		piece->due_us += MS * random_int(&chance, 0, rule->jitter);
 	if (drawn(rule->stall))
 	{
-		piece->due_ms += random_int(&chance, 100, STALL_MS);
+		piece->due_us += MS * random_int(&chance, 100, STALL_MS);
 		stats.stalled++;
 	}
 	if (rule->rate > 0)
 	{
-		if (flow->free_ms < now)
-			flow->free_ms = now;
-		flow->free_ms += (int64_t) length * 1000 / rule->rate;
-		if (piece->due_ms < flow->free_ms)
-			piece->due_ms = flow->free_ms;
+		if (flow->free_us < now)
+			flow->free_us = now;
+		flow->free_us += (int64_t) length * 1000 * MS / rule->rate;
+		if (piece->due_us < flow->free_us)
+			piece->due_us = flow->free_us;
 	}
-	if (piece->due_ms < flow->last_due_ms)
-		piece->due_ms = flow->last_due_ms;
-	flow->last_due_ms = piece->due_ms;
+	if (piece->due_us < flow->last_due_us)
+		piece->due_us = flow->last_due_us;
+	flow->last_due_us = piece->due_us;
 	piece->length = length;
 	memcpy(piece->bytes, bytes, (size_t) length);
 	if (flow->first == NULL)
@@ -402,8 +409,8 @@ read_side(Connection *connection, int side)
 
 		/* its last words come late, and the other side then hears of the end */
 		stats.severed++;
-		flow->last->due_ms += random_int(&chance, 100, STALL_MS);
-		flow->last_due_ms = flow->last->due_ms;
+		flow->last->due_us += MS * random_int(&chance, 100, STALL_MS);
+		flow->last_due_us = flow->last->due_us;
 		close_side(connection, side, true);
 	}
 }
@@ -414,14 +421,14 @@ is_due(const Connection *connection, int side, int64_t now)
 {
 	const Flow *flow = &connection->flow[side];
 
-	return flow->first != NULL && flow->first->due_ms <= now && !rule_of(connection, side)->cut;
+	return flow->first != NULL && flow->first->due_us <= now && !rule_of(connection, side)->cut;
 }
 
 static void
 write_side(Connection *connection, int side)
 {
 	Flow	   *flow = &connection->flow[1 - side];
-	int64_t		now = now_ms();
+	int64_t		now = now_us();
 
 	while (connection->fd[side] >= 0 && is_due(connection, 1 - side, now))
 	{
@@ -495,11 +502,21 @@ add_member(const char *name, int listen_port, int target_port)
 {
 	int			fd;
 
-	if (n_members == MAX_NODES || (fd = listen_on(listen_port)) < 0)
+	if (n_members == MAX_MEMBERS || (fd = listen_on(listen_port)) < 0)
 		return false;
 	snprintf(members[n_members].name, sizeof(members[0].name), "%s", name);
 	members[n_members].listener = fd;
 	members[n_members++].target_port = target_port;
+	return true;
+}
+
+static bool
+add_link(const char *name, int listen_port, int target_port, int delay)
+{
+	if (!add_member(name, listen_port, target_port))
+		return false;
+	members[n_members - 1].is_opaque = true;
+	rules[n_members - 1][n_members - 1].delay = delay;
 	return true;
 }
 
@@ -585,6 +602,8 @@ obey(char *line, char *reply, size_t size)
 
 	if (sscanf(line, "add %63s %d %d", first, &listen_port, &target_port) == 3)
 		fine = add_member(first, listen_port, target_port);
+	else if (sscanf(line, "link %63s %d %d %d", first, &listen_port, &target_port, &n) == 4)
+		fine = add_link(first, listen_port, target_port, n);
 	else if (sscanf(line, "rule %63s %63s%n", first, second, &n) == 2)
 		fine = set_rules(first, second, line + n);
 	else if (sscanf(line, "reset %63s %63s", first, second) == 2)
@@ -682,7 +701,7 @@ typedef struct Waiting
 	int			side;
 } Waiting;
 
-#define MAX_WAITING		(1 + MAX_CONTROLS + MAX_NODES + 2 * MAX_CONNECTIONS)
+#define MAX_WAITING		(1 + MAX_CONTROLS + MAX_MEMBERS + 2 * MAX_CONNECTIONS)
 
 static struct pollfd polled[MAX_WAITING];
 static Waiting waiting[MAX_WAITING];
@@ -716,8 +735,8 @@ wait_for_connection(int number, int64_t now, int64_t *due)
 			events |= POLLIN;
 		if (is_due(connection, 1 - side, now))
 			events |= POLLOUT;
-		else if (out->first != NULL && out->first->due_ms > now && out->first->due_ms < *due)
-			*due = out->first->due_ms;
+		else if (out->first != NULL && out->first->due_us > now && out->first->due_us < *due)
+			*due = out->first->due_us;
 		/* who has ended would wake us for ever */
 		if (connection->fd[side] >= 0 && events != 0)
 			wait_for(connection->fd[side], events,
@@ -760,8 +779,9 @@ serve(const Waiting *what, short events, int control_listener)
 static void
 one_turn(int control_listener)
 {
-	int64_t		now = now_ms();
-	int64_t		due = now + 1000;
+	int64_t		now = now_us();
+	int64_t		due = now + 1000 * MS;
+	struct timespec timeout;
 	int			n;
 
 	n_waiting = 0;
@@ -778,7 +798,8 @@ one_turn(int control_listener)
 		if (connections[i].used)
 			wait_for_connection(i, now, &due);
 	}
-	n = poll(polled, (nfds_t) n_waiting, (int) (due - now));
+	timeout = (struct timespec) {(due - now) / (1000 * MS), (due - now) % (1000 * MS) * 1000};
+	n = ppoll(polled, (nfds_t) n_waiting, &timeout, NULL);
 	for (int i = 0; i < n_waiting && n > 0; i++)
 		if (polled[i].revents != 0)
 			serve(&waiting[i], polled[i].revents, control_listener);
@@ -794,6 +815,8 @@ main(int argc, char **argv)
 		fprintf(stderr, "usage: torture_proxy CONTROL SEED\n");
 		return 2;
 	}
+	if (getenv("TORTURE_LINK_MS") != NULL)
+		link_ms = atoi(getenv("TORTURE_LINK_MS"));
 	random_seed(&chance, strtoull(argv[2], NULL, 10), 1);
 	for (int i = 0; i < MAX_CONTROLS; i++)
 		controls[i].fd = -1;

@@ -71,11 +71,12 @@ static int
 before_sync(void)
 {
 	const ShimOrders *now = ordered();
+	const char *always = getenv("TORTURE_FLUSH_MS");
+	int			delay_ms = now->sync_delay_ms + (always != NULL ? atoi(always) : 0);
 
-	if (now->sync_delay_ms > 0)
+	if (delay_ms > 0)
 	{
-		struct timespec delay = {now->sync_delay_ms / 1000,
-		now->sync_delay_ms % 1000 * 1000000};
+		struct timespec delay = {delay_ms / 1000, delay_ms % 1000 * 1000000};
 
 		(void) nanosleep(&delay, NULL);
 	}

@@ -1,6 +1,7 @@
 # Torture; see torture.h.
 #
 #   make torture [MINUTES=5] [SEED=n] [RATE=150] [FAULTS=name,...] [SHM=16M]
+#		[LINK_MS=n] [FLUSH_MS=n]	delays of all links and flushes, also between faults
 #   make torture-selftest
 #
 # It needs servers, which test/tap/093_torture.pl starts from what is installed.
@@ -31,6 +32,7 @@ tap: build/torture build/torture_proxy build/torture_shim.so
 torture: build/torture
 	TORTURE_SECONDS=$$(($(MINUTES) * 60)) TORTURE_SEED='$(SEED)' \
 	TORTURE_RATE='$(RATE)' TORTURE_FAULTS='$(FAULTS)' \
+	TORTURE_LINK_MS='$(LINK_MS)' TORTURE_FLUSH_MS='$(FLUSH_MS)' \
 	$(if $(SHM),$(TORTURE_DIR)/with_shm $(SHM)) \
 	$(MAKE) tap PROVE_TESTS=test/tap/093_torture.pl PROVE_FLAGS=--verbose
 

@@ -55,20 +55,26 @@ sub b64
 =item EtcdCluster->new(%params)
 
 Start C<nodes> members (3) and wait until all endpoints are ready.  C<conf> is extra
-configuration text; the other parameters are those of StoreCluster->server().
+configuration text.  C<beside> is a first cluster, whose certificates this one shares.  The
+other parameters are those of StoreCluster->server().
 
 =cut
 
 sub new
 {
 	my ($class, %params) = @_;
-	my $self = bless { nodes => [], directory => PostgreSQL::Test::Utils::tempdir() }, $class;
+	my $first = $params{beside};
+	my $directory = $first ? $first->{directory} : PostgreSQL::Test::Utils::tempdir();
+	my $self = bless { nodes => [], directory => $directory }, $class;
 
-	$self->certify('ca', issuer => '', is_ca => 1);
-	$self->certify('server');
+	if (!$first)
+	{
+		$self->certify('ca', issuer => '', is_ca => 1);
+		$self->certify('server');
+	}
 	for my $i (1 .. $params{nodes} // 3)
 	{
-		my $node = $self->add_server("node$i", %params);
+		my $node = $self->add_server(($first ? 'other' : 'node') . $i, %params);
 
 		$self->join_node($node, $self->{nodes}[0]) if $i > 1;
 	}

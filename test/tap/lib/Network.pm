@@ -46,6 +46,16 @@ sub tell
 	return;
 }
 
+# Return a port that leads to another, for any protocol, with a delay in each direction.
+sub delayed_port
+{
+	my ($self, $target, $delay_ms) = @_;
+	my $port = PostgreSQL::Test::Cluster::get_free_port();
+
+	$self->tell("link port$target $port $target $delay_ms");
+	return $port;
+}
+
 # The settings by which others reach a node through the proxy, which knows it by its
 # name, whoever starts it.
 sub settings
