@@ -133,13 +133,10 @@ tap: build/raft/raft_replay
 		$(PROVE_FLAGS) $(if $(PROVE_TESTS),$(PROVE_TESTS),$(TAP_TESTS_FILES))
 
 # Not part of scripts/check: rude clients for long, and too many of them.
-.PHONY: soak overload
+.PHONY: soak
 soak:
 	SOAK_SECONDS=$$(($(MINUTES) * 60)) SOAK_SEED='$(SEED)' \
 	$(MAKE) tap PROVE_TESTS=test/tap/033_soak.pl PROVE_FLAGS=--verbose
-
-overload:
-	bench/overload
 
 # As root: FOLDER keeps the base system and the images for the next time.
 .PHONY: container
@@ -177,7 +174,6 @@ help:
 	@echo 'make mutants         does each test fail without what it shows? (ONLY=mutant or test)'
 	@echo 'make watch-check     100 watchers and the example clients under faults (MINUTES=n)'
 	@echo 'make soak            rude clients for MINUTES=n: is anything left of them?'
-	@echo 'make overload        ten times the clients that three nodes can serve'
 	@echo 'make dear-calls      which calls delay others or take much memory? (MINUTES=n SEED=n)'
 	@echo 'make kubernetes      the commands of doc/kubernetes.md, with a real kube-apiserver'
 	@echo 'make kubernetes-cluster  kubectl while leaders are killed, and SQL beside it'

@@ -10,18 +10,24 @@ use Carp;
 use List::Util qw(max min);
 use Measure qw(report observe measure median table summarize plot);
 use PostgreSQL::Test::Utils;
-use Systems qw(start_systems start_program postmaster processes time_crash time_join
-  add_store_server);
+use Systems qw(slow_down start_systems start_program postmaster processes only_on time_crash
+  time_join add_store_server);
 use Test::More;
 
 my $rounds = $ENV{ROUNDS} // 5;
 my $slice = $ENV{SLICE} // 3;
 my ($cluster, $store, @systems);
 
+# The delay of each direction of a link, and of a flush, in milliseconds.
+my %DELAYS = (zones => [ 1, 2 ], regions => [ 10, 5 ]);
+
 sub load_command
 {
 	my ($system, @arguments) = @_;
 
+	return (qw(pgbench -n -M prepared), -T => $slice, @arguments[ 1 .. $#arguments ],
+		$system->{nodes}[-1]->connstr('postgres'))
+	  if $arguments[0] eq 'pgbench';
 	return (
 		'load', "-duration=${slice}s",
 		-tls => $cluster->file(''),
@@ -62,7 +68,7 @@ sub create_wal_files
 sub compare
 {
 	my ($title, @arguments) = @_;
-	my (%runs, @ratios);
+	my (%runs, %medians, @ratios);
 
 	table($title);
 	for my $system ((@systems) x $rounds)
@@ -74,12 +80,14 @@ sub compare
 	{
 		my @all = map { $runs{store}[$_]{rate} / $runs{$other}[$_]{rate} } 0 .. $rounds - 1;
 
+		$medians{$other} = median(@all);
 		push @ratios, sprintf '  store / %s: median %.2f, from %.2f to %.2f',
-		  $other, median(@all), min(@all), max(@all);
+		  $other, $medians{$other}, min(@all), max(@all);
 	}
 	return {
 		title => $title,
 		ratios => \@ratios,
+		medians => \%medians,
 		summaries => [ map { summarize(@{ $runs{ $_->{name} } }) } @systems ]
 	};
 }
@@ -125,6 +133,113 @@ sub kubernetes
 
 	report_summary(@requests, @lists);
 	plot(@requests);
+	return;
+}
+
+# No durable write takes less than a round trip and a flush.
+sub report_latency
+{
+	my (@workloads) = @_;
+	my ($link, $flush) = @{ $DELAYS{ $ENV{BENCH_CASE} } };
+	my $limit = 2 * $link + $flush;
+
+	report_summary(@workloads);
+	report("Median latency as a multiple of the limit, %d ms\n%-44s" . '%9s' x @systems,
+		$limit, '', map { $_->{name} } @systems);
+	report('  %-42s' . '%9.2f' x @systems, $_->{title},
+		map { $_->{p50} / $limit } @{ $_->{summaries} })
+	  for @workloads;
+	report("\nRequired");
+	return;
+}
+
+sub requires
+{
+	my ($workload, $what, $value, $operator, $bound) = @_;
+	my $holds = cmp_ok($value, $operator, $bound, "$workload->{title}: $what");
+
+	report('  %-42s%-22s%8.2f %-2s%7.2f  %s', $workload->{title}, $what, $value, $operator, $bound,
+		$holds ? 'holds' : 'MISSED');
+	return;
+}
+
+sub compare_requests
+{
+	my $count = '-count=' . ($ENV{OBJECTS} // 2000);
+
+	for my $kind (qw(pods leases))
+	{
+		fill($_, $count, "-kind=$kind") for @systems;
+	}
+	create_wal_files();
+	return (
+		(map { compare("Pod updates, clients: $_", $count, "-clients=$_", 'update') } 1, 8, 64),
+		compare('Lease updates, 200 per second', $count, qw(-kind=leases -rate=200 update)),
+		compare('Pod reads during writes, clients: 1', $count, qw(-clients=1 busy-read)));
+}
+
+sub loopback
+{
+	report_summary(compare_requests());
+	return;
+}
+
+# Only members of a store take SQL.
+sub plain
+{
+	my @leases = qw(-kind=leases -count=20000);
+	my @workloads;
+
+	fill($_, @leases) for @systems;
+	create_wal_files();
+	@systems = map { only_on('leader', $_) } @systems;
+	push @workloads, compare("Puts, clients: $_", @leases, "-clients=$_", 'put') for 1, 8, 64;
+	@systems = grep { $_->{name} ne 'etcd' } @systems;
+	for my $case ([ put => 1 ], [ put => 8 ], [ put => 64 ], [ get => 64 ])
+	{
+		my ($function, $clients) = @$case;
+
+		push @workloads, compare("store.$function(), clients: $clients",
+			'pgbench', -f => "bench/sql/$function.store.sql", -c => $clients);
+	}
+	report_summary(@workloads);
+	return;
+}
+
+sub zones
+{
+	my @workloads = compare_requests();
+	my @ratios = (1.15, 1.25, 1.3);
+	my $steady = $workloads[3];
+	my ($etcd, $ours) = @{ $steady->{summaries} }[ 0, -1 ];
+
+	report_latency(@workloads);
+	plot(@workloads);
+	return if $etcd->{name} ne 'etcd';
+	requires($workloads[$_], 'throughput / etcd', $workloads[$_]{medians}{etcd}, '>=', $ratios[$_])
+	  for 0 .. $#ratios;
+	requires($steady, "$_ below etcd's", $ours->{$_}, '<', $etcd->{$_}) for qw(p50 p99);
+	return;
+}
+
+sub regions
+{
+	my @leases = ('-kind=leases', '-count=' . ($ENV{OBJECTS} // 2000));
+	my @whole = @systems;
+	my @workloads;
+
+	fill($_, @leases) for @systems;
+	create_wal_files();
+	for my $role (qw(leader follower))
+	{
+		@systems = map { only_on($role, $_) } @whole;
+		push @workloads,
+		  compare("Lease updates, $role, alone", @leases, qw(-clients=1 update)),
+		  compare("Lease updates, $role, 200 per second", @leases, qw(-rate=200 update));
+	}
+	report_latency(@workloads);
+	requires($_, 'p50 ms', $_->{summaries}[-1]{p50}, '<=', $_->{title} =~ /alone/x ? 32 : 40)
+	  for @workloads;
 	return;
 }
 
@@ -301,6 +416,10 @@ sub deletion
 
 # The function, the number of members, and the systems to compare with.
 my %cases = (
+	zones => [ \&zones, 3, qw(etcd kine) ],
+	regions => [ \&regions, 3, qw(etcd kine) ],
+	loopback => [ \&loopback, 3, qw(etcd kine) ],
+	plain => [ \&plain, 3, 'etcd' ],
 	kubernetes => [ \&kubernetes, 3, qw(etcd kine) ],
 	transaction => [ \&transaction, 3 ],
 	large => [ \&large, 3, 'etcd' ],
@@ -309,6 +428,7 @@ my %cases = (
 	delete => [ \&deletion, 3 ]);
 my ($case, @setup) = @{ $cases{ $ENV{BENCH_CASE} } // croak "unknown case $ENV{BENCH_CASE}" };
 
+slow_down(@{ $DELAYS{ $ENV{BENCH_CASE} } }) if $DELAYS{ $ENV{BENCH_CASE} };
 ($cluster, @systems) = start_systems(@setup);
 $store = $systems[-1];
 $case->();

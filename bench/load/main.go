@@ -29,6 +29,7 @@ var (
 	count     = flag.Int("count", 20000, "number of objects or etcd leases")
 	clients   = flag.Int("clients", 64, "concurrent requests")
 	duration  = flag.Duration("duration", 3*time.Second, "length of a timed workload")
+	rate      = flag.Float64("rate", 0, "requests per second of all clients; 0 is no limit")
 	leaseTTL  = flag.Int64("ttl", 0, "TTL of etcd leases in seconds; fill attaches its keys to one")
 
 	first       = flag.Int("first", 0, "number of objects that fill skips")
@@ -63,7 +64,15 @@ func (r run) repeat(total int, operation func(member *clientv3.Client, client, i
 	for client := range *clients {
 		group.Go(func() {
 			for {
-				i, begin := int(next.Add(1)-1), time.Now()
+				i := int(next.Add(1) - 1)
+				if *rate > 0 {
+					due := time.Duration(float64(i) / *rate * float64(time.Second))
+					if due > *duration {
+						return
+					}
+					time.Sleep(due - time.Since(start))
+				}
+				begin := time.Now()
 				if total > 0 && i >= total || total == 0 && begin.Sub(start) > *duration {
 					return
 				}

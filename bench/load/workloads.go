@@ -13,7 +13,7 @@ import (
 var workloads = map[string]func(run) figures{
 	"fill": run.fill, "update": run.update, "read": run.read, "list": run.list,
 	"delete": run.delete, "revoke": run.revoke, "grant": run.grant, "keepalive": run.keepAlive,
-	"create": run.create, "trickle": run.trickle,
+	"create": run.create, "trickle": run.trickle, "busy-read": run.busyRead, "put": run.put,
 }
 
 func (r run) fill() figures {
@@ -96,10 +96,24 @@ func (r run) update() figures {
 	return result
 }
 
+// put writes without a comparison, and nobody watches.
+func (r run) put() figures {
+	return r.repeat(*operations, func(member *clientv3.Client, _, _ int) {
+		n := rand.N(*count)
+		must(member.Put(r, r.prefix+r.key(n), r.value(n)))
+	})
+}
+
 func (r run) read() figures {
 	return r.repeat(*operations, func(member *clientv3.Client, _, _ int) {
 		must(member.Get(r, r.prefix+r.key(rand.N(*count))))
 	})
+}
+
+// busyRead reads during 100 writes per second, for which a linearizable read may have to wait.
+func (r run) busyRead() figures {
+	r.writeSteadily()
+	return r.read()
 }
 
 // writeSteadily makes 100 writes per second, if their latency stays below 80 ms.

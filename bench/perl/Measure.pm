@@ -82,14 +82,23 @@ sub observe
 	return ($output, time - $start, $memory / 1024);
 }
 
-# Run bench/load, and return its figures and those of @COLUMNS.
+sub decode_pgbench
+{
+	my ($output) = @_;
+	my ($operations, $rate) = $output =~ /processed: \s (\d+) .* ^tps \s = \s ([\d.]+)/msx
+	  or croak "unexpected output of pgbench: $output";
+
+	return { operations => $operations, seconds => $operations / $rate, p50 => 'NaN', p99 => 'NaN' };
+}
+
+# Run bench/load or pgbench, and return its figures and those of @COLUMNS.
 sub measure
 {
 	my ($system, @command) = @_;
 	my @before = usage($system);
 	my ($output, undef, $memory) = observe([ processes($system) ], @command);
 	my @after = usage($system);
-	my $run = decode_json($output);
+	my $run = $command[0] eq 'pgbench' ? decode_pgbench($output) : decode_json($output);
 	my @maps = read_proc('smaps_rollup', processes($system));
 
 	@$run{qw(memory cpu written elections)} = ($memory, map { $after[$_] - $before[$_] } 0 .. 2);

@@ -6,21 +6,23 @@ package Systems;
 
 use strict;
 use warnings;
+use feature qw(state);
 
 use EtcdCluster;
 use Exporter qw(import);
 use IPC::Run;
+use Network;
 use PostgreSQL::Test::Utils;
 use Time::HiRes qw(sleep time);
 
-our @EXPORT_OK = qw(start_systems start_program postmaster processes family call
-  time_crash time_join add_store_server);
+our @EXPORT_OK = qw(slow_down start_systems start_program postmaster processes family call
+  only_on time_crash time_join add_store_server);
 
 # The test library changes these from their defaults.
 my $settings = "wal_level = replica\n" . ($ENV{BENCH_SETTINGS} // '') . "\n";
 my $store_settings = "store.election_timeout = 1s\nstore.request_timeout = 5s\n$settings";
 my $directory = PostgreSQL::Test::Utils::tempdir();
-my ($cluster, @programs);
+my ($cluster, @programs, $network, $link_ms, @slow_disk);
 
 END
 {
@@ -35,6 +37,38 @@ sub start_program
 
 	push @programs, { run => $run, pid => $run->{KIDS}[0]{PID}, command => \@command };
 	return $programs[-1];
+}
+
+# Delay the links between the members of systems that start from now on, and their flushes.
+# etcd makes its own system calls, so a preloaded library could not delay them.  strace stops a new
+# process or thread at every system call until it has made a traced one, so the first calls of
+# glibc's and of Go's are traced too.
+sub slow_down
+{
+	($link_ms, my $flush_ms) = @_;
+	$network = Network->new(1);
+	@slow_disk = (
+		qw(strace -D -f --seccomp-bpf -qq -o /dev/null -e signal=none),
+		-e => 'trace=fsync,fdatasync,set_robust_list,sigaltstack',
+		-e => 'inject=fsync,fdatasync:delay_exit=' . 1000 * $flush_ms);
+	$ENV{BENCH_SERVER_PREFIX} = "@slow_disk";    ## no critic (RequireLocalizedPunctuationVars)
+	return;
+}
+
+# Return the port through which other members reach a port.
+sub remote_port
+{
+	my ($port) = @_;
+	state %remote;
+
+	return $network ? $remote{$port} //= $network->delayed_port($port, $link_ms) : $port;
+}
+
+sub remote_url
+{
+	my ($url) = @_;
+
+	return $url =~ s/(?<=1:)(\d+)/remote_port($1)/erx;
 }
 
 sub postmaster
@@ -91,12 +125,12 @@ sub start_etcd_member
 	my @flags = (
 		"name=etcd$i", "data-dir=$directory/etcd$i", "initial-cluster-state=$state",
 		'log-level=error', 'quota-backend-bytes=8589934592',
-		'initial-cluster=' . join(',', map { "etcd$_=$peers[$_]" } 0 .. $#peers),
+		'initial-cluster=' . join(',', map { "etcd$_=" . remote_url($peers[$_]) } 0 .. $#peers),
 		(map { "$_-client-urls=$url" } qw(listen advertise)),
-		(map { "$_-peer-urls=$peers[$i]" } qw(listen initial-advertise)),
+		"listen-peer-urls=$peers[$i]", 'initial-advertise-peer-urls=' . remote_url($peers[$i]),
 		@tls, map { "peer-$_" } @tls);
 
-	$etcd->{programs}[$i] = start_program('etcd', map { "--$_" } @flags);
+	$etcd->{programs}[$i] = start_program(@slow_disk, 'etcd', map { "--$_" } @flags);
 	return $url;
 }
 
@@ -130,7 +164,7 @@ CONF
 	{
 		$standby->init_from_backup($primary, 'base', has_streaming => 1);
 		$standby->append_conf('postgresql.conf',
-			"primary_conninfo = '$uri'\nwal_receiver_create_temp_slot = on");
+			"primary_conninfo = '@{[ remote_url($uri) ]}'\nwal_receiver_create_temp_slot = on");
 		$standby->start;
 	}
 	$primary->poll_query_until('postgres',
@@ -140,7 +174,7 @@ CONF
 }
 
 # One kine for each API server.  With its defaults, each round would reopen connections, and wait
-# up to 1 s for its last event.
+# up to 1 s for its last event.  The last one is beside the primary.
 sub start_kine
 {
 	my ($uri, @nodes) = start_quorum();
@@ -148,9 +182,11 @@ sub start_kine
 
 	for my $url (@{ $kine->{urls} })
 	{
+		my $endpoint = $url eq $kine->{urls}[-1] ? $uri : remote_url($uri);
+
 		push @{ $kine->{programs} },
 		  start_program(
-			'kine', "--endpoint=$uri", '--listen-address=' . $url =~ s{https://}{}rx,
+			'kine', "--endpoint=$endpoint", '--listen-address=' . $url =~ s{https://}{}rx,
 			qw(--metrics-bind-address=0 --datastore-poll-interval=100ms),
 			'--datastore-max-idle-connections=64',
 			'--server-cert-file=' . $cluster->file('server.crt'),
@@ -164,20 +200,35 @@ sub start_kine
 	return $kine;
 }
 
-# Return an EtcdCluster, the other systems that SYSTEMS allows, and store, a follower first.
+# A follower is first.
+sub start_store
+{
+	my ($name, %params) = @_;
+	my $conf = sub {
+		my $port = remote_port($_[0]->port);
+
+		return "store.advertise = 'host=127.0.0.1 port=$port dbname=postgres'\n$store_settings";
+	};
+	my $members = EtcdCluster->new(%params, conf => $conf, beside => $cluster);
+	my $leader = $members->wait_for_leader;
+	my @nodes = ($members->others($leader), $leader);
+
+	$cluster //= $members;
+	return { name => $name, nodes => \@nodes, urls => [ map { $members->url($_) } @nodes ] };
+}
+
+# Return an EtcdCluster, the other systems that SYSTEMS allows, that of BASELINE, and store.
 sub start_systems
 {
 	my ($members, @others) = @_;
 	my %start = (etcd => \&start_etcd, kine => \&start_kine);
+	my @size = (nodes => $ENV{MEMBERS} // $members);
+	my $store = start_store('store', @size);
+	my @systems = map { $start{$_}->() } grep { index($ENV{SYSTEMS} // $_, $_) >= 0 } @others;
 
-	$cluster = EtcdCluster->new(nodes => $members, conf => $store_settings);
-	my $leader = $cluster->wait_for_leader;
-	my @nodes = ($cluster->others($leader), $leader);
-
-	return (
-		$cluster,
-		(map { $start{$_}->() } grep { index($ENV{SYSTEMS} // $_, $_) >= 0 } @others),
-		{ name => 'store', nodes => \@nodes, urls => [ map { $cluster->url($_) } @nodes ] });
+	push @systems, start_store('baseline', @size, install_path => $ENV{BENCH_BASELINE})
+	  if $ENV{BENCH_BASELINE} && @others;
+	return ($cluster, @systems, $store);
 }
 
 sub add_store_server
@@ -201,6 +252,18 @@ sub is_follower
 	my $status = call($url, 'maintenance/status');
 
 	return $status->{leader} ne $status->{header}{member_id};
+}
+
+# Return the system with the endpoint of its leader, or of a follower, as its only one.
+sub only_on
+{
+	my ($role, $system) = @_;
+	my @urls = @{ $system->{urls} };
+	my ($url) = grep {
+		($role eq 'leader') xor ($system->{name} eq 'kine' ? $_ ne $urls[-1] : is_follower($_))
+	} @urls;
+
+	return { %$system, urls => [$url] };
 }
 
 # Kill all processes of a follower.  Return the seconds from its restart to a linearizable read.
