@@ -54,8 +54,9 @@ write_version($one, $_) for 1, 2;
 my $retained_at = sql($one, 'SELECT clock_timestamp()');
 write_version($one, 3);
 configure($one, 'store.history_retention', '1s');
-await($one, 'a compaction', 'SELECT count(*) = 0 FROM store.event_history WHERE kind = $$Pod$$'
-	  . ' AND NOT EXISTS (SELECT FROM store.key_history WHERE kind = $$Pod$$)');
+await($one, 'a compaction', q{
+	SELECT NOT EXISTS (SELECT FROM store.event_history WHERE kind = 'Pod')
+		AND NOT EXISTS (SELECT FROM store.key_history WHERE kind = 'Pod')});
 await($one, 'the keys too', q{SELECT count(*) = 3 FROM store.retained_key_events});
 configure($one, 'store.history_retention', '1h');
 my $old = write_version($one, 4);
