@@ -39,6 +39,24 @@ sub vouched_for
 	return sql($leader, "SELECT applied FROM store.raft_starts WHERE node_id = $id");
 }
 
+# Return the SQLSTATE of a write during which these members flushed nothing.  Other processes than
+# the held ones flush WAL too, such as the background writer.
+sub write_without_flush
+{
+	my ($node, @held) = @_;
+	my $flushed = sub { join ' ', map { sql($_, 'SELECT pg_current_wal_flush_lsn()') } @held };
+
+	return StoreCluster::poll('a write without a flush', sub {
+		my $before = $flushed->();
+		my ($state) =
+		  StoreCluster::sqlstate($node, q{SET store.request_timeout = '500ms';} . put());
+
+		return $state || 'success' if $flushed->() eq $before;
+		note("a held member flushed, and the write returned '$state'");
+		return;
+	});
+}
+
 hold_disk($leader);
 ok(sql($_, put()), 'a write on ' . $_->name . " does without the leader's disk") for $leader, $slow;
 release_disk($leader);
@@ -67,8 +85,8 @@ for my $pair ([ $slow, $other ], [ $leader, $slow ])
 	hold_disk($_) for @$pair;
 	for my $node ($leader, $other)
 	{
-		is((StoreCluster::sqlstate($node, q{SET store.request_timeout = '500ms';} . put()))[0],
-			'RS500', 'one disk does not suffice for a write on ' . $node->name);
+		is(write_without_flush($node, @$pair), 'RS500',
+			'one disk does not suffice for a write on ' . $node->name);
 	}
 	release_disk($_) for @$pair;
 	$cluster->wait_all_writable;
