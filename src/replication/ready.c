@@ -45,7 +45,6 @@ static struct
 	uint64		term;
 	uint64		vote;
 	enum raft_state state;
-	uint64		leader_id;		/* 0: none known */
 
 	/* messages that wait for the flush */
 	uint32		n_deferred;
@@ -159,31 +158,14 @@ defer(const struct raft_message *message)
 	ready.deferred[ready.n_deferred++] = *message;
 }
 
-/* Count elections; one without other voters is won in the step in which it begins. */
-static void
-count_elections(const struct raft_update *update)
-{
-	bool		new_term = (update->term != ready.term);
-
-	if (update->state == RAFT_CANDIDATE && (new_term || ready.state != RAFT_CANDIDATE))
-		stats_add(STAT_ELECTIONS, 1);
-	else if (update->state == RAFT_LEADER && ready.state != RAFT_LEADER &&
-			 ready.state != RAFT_CANDIDATE)
-		stats_add(STAT_ELECTIONS, 1);
-	if (update->leader != 0 && (new_term || ready.leader_id == 0))
-		stats_add(STAT_LEADERS, 1);
-}
-
 void
 ready_absorb(const struct raft_update *update, const LogEntry *entries)
 {
-	count_elections(update);
 	if (update->save_vote)
 		ready.save_vote = true;
 	ready.term = update->term;
 	ready.vote = update->vote;
 	ready.state = update->state;
-	ready.leader_id = update->leader;
 	if (ready.commit < ready.awaited && update->commit_index >= ready.awaited)
 		ready.commit_ms = monotonic_ms() - ready.awaited_since_ms;
 	ready.commit = update->commit_index;

@@ -32,6 +32,7 @@
 #include "miscadmin.h"
 #include "replication/send_queue.h"
 #include "replication/group_commit.h"
+#include "replication/leader_changes.h"
 #include "replication/log_flush.h"
 #include "replication/proposals.h"
 #include "cluster/membership_change.h"
@@ -146,6 +147,7 @@ step(const LogEntry *entries)
 	if (update->append == RAFT_APPEND_RECEIVED)
 		entries += update->append_first - entries[0].index;
 	ready_absorb(update, entries);
+	leader_changes_note(&worker.event, update);
 
 	if (update->snapshot_from != 0)
 		request_copy();
