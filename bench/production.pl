@@ -64,14 +64,15 @@ sub create_wal_files
 	return;
 }
 
-# Measure the systems in alternating rounds.  Report every run, and return the medians and ratios.
+# Measure the systems in alternating rounds, every other one in reverse order.  Report every run, and
+# return the medians and ratios.
 sub compare
 {
 	my ($title, @arguments) = @_;
 	my (%runs, %medians, @ratios);
 
 	table($title);
-	for my $system ((@systems) x $rounds)
+	for my $system (map { $_ % 2 ? @systems : reverse @systems } 1 .. $rounds)
 	{
 		push @{ $runs{ $system->{name} } }, my $run = load($system, @arguments);
 		table(undef, $run);
