@@ -154,3 +154,10 @@ LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE
 AS 'MODULE_PATHNAME', 'store_raft_digest';
 COMMENT ON FUNCTION store_internal.raft_digest IS
 	'read the tables of this node and say what they come to at an index';
+
+CREATE OR REPLACE FUNCTION store_internal.raft_stored(value bytea)
+RETURNS bytea
+LANGUAGE C IMMUTABLE STRICT PARALLEL SAFE
+AS 'MODULE_PATHNAME', 'store_raft_stored';
+COMMENT ON FUNCTION store_internal.raft_stored IS
+	'a value for a Raft snapshot, compressed as it is stored';

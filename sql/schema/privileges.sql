@@ -81,7 +81,7 @@ FROM (VALUES
 		store_internal.raft_digest, store_internal.raft_bytes, store_internal.raft_client_urls'),
 	('peer', '0.2', 'EXECUTE ON ROUTINE', 'store.export_access, store_internal.raft_probe,
 		store_internal.raft_pledge, store_internal.raft_evict'),
-	('peer', '0.3', 'EXECUTE ON ROUTINE', 'store_internal.raft_meet')
+	('peer', '0.3', 'EXECUTE ON ROUTINE', 'store_internal.raft_meet, store_internal.raft_stored')
 ) AS row (profile, since, privilege, objects);
 COMMENT ON VIEW store_internal.privileges IS 'the privileges that store.grant_*() confer';
 

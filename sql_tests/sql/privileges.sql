@@ -275,7 +275,7 @@ WHERE pronamespace::regnamespace::text ~ '^store'
 		'raft_evict', 'export_access', 'snapshot', 'history_start', 'revision_at', 'objects_at',
 		'changes', 'quantity', 'revision_since', 'check_revision', 'transitions',
 		'changed_fields', 'history_floor', 'retention', 'retain', 'read_access', 'channel',
-		'watch_events', 'pending_resources')
+		'watch_events', 'pending_resources', 'raft_stored')
 ORDER BY 1;
 
 -- DROP OWNED takes all of it away

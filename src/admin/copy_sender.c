@@ -31,6 +31,7 @@
 #include "storage/event_history.h"
 #include "storage/log_store.h"
 #include "storage/state_machine.h"
+#include "storage/stored_value.h"
 #include "miscadmin.h"
 #include "storage/row_policy.h"
 #include "ipc/copy_status.h"
@@ -42,6 +43,7 @@
 #include "utils/uuid.h"
 
 STORE_FUNCTION(store_raft_bytes);
+STORE_FUNCTION(store_raft_stored);
 STORE_FUNCTION(store_raft_copy);
 STORE_FUNCTION(store_copy_status);
 
@@ -55,6 +57,12 @@ Datum
 store_raft_bytes(PG_FUNCTION_ARGS)
 {
 	PG_RETURN_POINTER(PG_DETOAST_DATUM(PG_GETARG_DATUM(0)));
+}
+
+Datum
+store_raft_stored(PG_FUNCTION_ARGS)
+{
+	PG_RETURN_BYTEA_P(stored_value_pack(PG_GETARG_DATUM(0)));
 }
 
 static void

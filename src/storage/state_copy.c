@@ -30,6 +30,7 @@
 #include "storage/lmgr.h"
 #include "storage/retention.h"
 #include "storage/segment_ring.h"
+#include "storage/stored_value.h"
 #include "storage/table_writer.h"
 #include "utils/memutils.h"
 #include "utils/rel.h"
@@ -48,6 +49,8 @@ typedef struct Part
 	const char *staging;
 	const char *target;
 	const char *query;
+	const char *packing_query;	/* NULL: it has no column to pack */
+	int			packed_column;
 } Part;
 
 static const Part parts[] = {
@@ -57,7 +60,10 @@ static const Part parts[] = {
 	},
 	[STATE_KEYS] = {
 		"raft_copied_keys", "keys",
-		"COPY (SELECT * FROM store.raft_keys) TO STDOUT (FORMAT binary)"
+		"COPY (SELECT * FROM store.raft_keys) TO STDOUT (FORMAT binary)",
+		"COPY (SELECT key, store_internal.raft_stored(value), create_revision, mod_revision,"
+		" version, lease FROM store.raft_keys) TO STDOUT (FORMAT binary)",
+		KEYS_VALUE
 	},
 	[STATE_LEASES] = {
 		"raft_copied_leases", "leases",
@@ -75,14 +81,21 @@ static const Part parts[] = {
 	[STATE_KEY_EVENTS] = {
 		"raft_copied_key_events", "key_events",
 		"COPY (SELECT * FROM store.raft_key_events"
-		" ORDER BY revision, ordinal) TO STDOUT (FORMAT binary)"
+		" ORDER BY revision, ordinal) TO STDOUT (FORMAT binary)",
+		"COPY (SELECT revision, ordinal, key, deleted, at,"
+		" store_internal.raft_stored(previous_value), previous_create_revision,"
+		" previous_mod_revision, previous_version, previous_lease,"
+		" origin, api_group, kind_version, kind, namespace, name FROM store.raft_key_events"
+		" ORDER BY revision, ordinal) TO STDOUT (FORMAT binary)",
+		KEY_EVENTS_PREVIOUS
 	}
 };
 
 const char *
-state_copy_query(StatePart part)
+state_copy_query(StatePart part, bool packs_values)
 {
-	return parts[part].query;
+	return packs_values && parts[part].packing_query != NULL ?
+		parts[part].packing_query : parts[part].query;
 }
 
 /* Tell whether the installed SQL objects have the tables of a part. */
@@ -215,6 +228,24 @@ digest_of_row(StatePart part, const Datum *values, const bool *isnull)
 	return part == STATE_KEYS ? key_store_row_digest(values, isnull) : 0;
 }
 
+/* Make a received row one of its table.  Returns what it adds to the digest. */
+static uint64
+complete_row(StatePart part, bool packs_values, Datum *values, bool *isnull)
+{
+	Datum	   *value = &values[parts[part].packed_column];
+	bool		is_packed = packs_values && parts[part].packing_query != NULL &&
+		!isnull[parts[part].packed_column];
+	Datum		stored = is_packed ? stored_value_unpack(*value, value) : *value;
+	uint64		digest;
+
+	/* what follows from the rest is not copied */
+	if (part == STATE_KEYS)
+		key_identity_describe(values, isnull);
+	digest = digest_of_row(part, values, isnull);
+	*value = stored;
+	return digest;
+}
+
 /*
  * Receive the rows of a part into its table.  Returns what they add up to.
  * Events at or below the floor are those retained by kind.
@@ -242,11 +273,7 @@ receive_rows(const StateSource *source, StatePart part, uint64 floor)
 		MemoryContext caller = MemoryContextSwitchTo(row_context);
 
 		check_row(RelationGetDescr(target), values, isnull);
-
-		/* what follows from the rest is not copied */
-		if (part == STATE_KEYS)
-			key_identity_describe(values, isnull);
-		digest += digest_of_row(part, values, isnull);
+		digest += complete_row(part, source->packs_values, values, isnull);
 		MemoryContextSwitchTo(caller);
 
 		if (part >= STATE_EVENTS && (uint64) DatumGetInt64(values[0]) > floor)

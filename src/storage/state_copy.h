@@ -33,8 +33,11 @@ typedef enum StatePart
 	N_STATE_PARTS
 } StatePart;
 
-/* Return the query whose rows, in COPY's binary format, are this part; for the sender. */
-extern const char *state_copy_query(StatePart part);
+/*
+ * Return the query whose rows, in COPY's binary format, are this part; for the sender.  From
+ * release 0.3 on, that can pack the values of keys (stored_value.h).
+ */
+extern const char *state_copy_query(StatePart part, bool packs_values);
 
 /* Remove what release 0.1 has left in the staging tables. */
 extern void state_copy_clear(void);
@@ -51,6 +54,7 @@ typedef struct StateSource
 	bool		(*begin) (StatePart part);	/* false if the sender has no such part */
 	copy_data_source_cb read;
 	void		(*end) (StatePart part, uint64 n_rows);
+	bool		packs_values;
 } StateSource;
 
 /*

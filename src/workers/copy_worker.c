@@ -55,6 +55,7 @@ static struct
 
 	/* the copy */
 	uint64		format;
+	bool		packs_values;
 	AppliedPosition state;
 	uint64		term;
 	bytea	   *membership;
@@ -111,6 +112,20 @@ static uint64
 number(PeerRows *rows, int column)
 {
 	return strtou64(peer_text(rows, column), NULL, 10);
+}
+
+/* Tell whether the sender can pack values, and this server can decompress whatever it has. */
+static bool
+can_pack_values(void)
+{
+#ifdef USE_LZ4
+	return peer_query(worker.session,
+					  "SELECT 1 WHERE pg_catalog.has_function_privilege("
+					  "pg_catalog.to_regprocedure('store_internal.raft_stored(pg_catalog.bytea)'),"
+					  " 'EXECUTE')", 0, NULL)->n_rows == 1;
+#else
+	return false;
+#endif
 }
 
 /* Begin the transaction over there, and learn what it has to offer. */
@@ -233,7 +248,7 @@ begin_part(StatePart part)
 	worker.rows_done = is_history ? &worker.progress.events_done : &worker.progress.resources_done;
 	worker.rows_before = *worker.rows_done;
 	worker.length = worker.position = 0;
-	peer_copy_begin(worker.session, state_copy_query(part));
+	peer_copy_begin(worker.session, state_copy_query(part, worker.packs_values));
 	return true;
 }
 
@@ -259,13 +274,14 @@ connect_to_sender(const NodeStatus *node, const CopyRequest *request, const Memb
 
 	worker.session = peer_open(peer->conninfo, PATIENCE_MS, "copy to");
 	begin_copy(node, request);
+	worker.packs_values = can_pack_values();
 	check_membership();
 }
 
 static void
 receive_state(void)
 {
-	static const StateSource source = {begin_part, feed_copy, end_part};
+	StateSource source = {begin_part, feed_copy, end_part, worker.packs_values};
 
 	state_copy_install(&worker.state, &source);
 	check_rows(worker.progress.resources_done, worker.progress.resources_total, "all tables");
@@ -396,6 +412,9 @@ store_copy_main(Datum arg)
 	/* For columns without a method of their own; pglz would take most of the time. */
 	SetConfigOption("default_toast_compression", "lz4", PGC_SUSET, PGC_S_OVERRIDE);
 #endif
+
+	/* A new server has no WAL files to recycle, and those that we create are filled at once. */
+	SetConfigOption("wal_init_zero", "off", PGC_SUSET, PGC_S_OVERRIDE);
 	before_shmem_exit(leave, (Datum) 0);
 	MemoryContextSwitchTo(AllocSetContextCreate(TopMemoryContext, "store copy worker",
 												ALLOCSET_DEFAULT_SIZES));

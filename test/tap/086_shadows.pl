@@ -234,6 +234,7 @@ my @calls = (
 	'SELECT store.check_members(), store.export_access(), store_internal.raft_probe()',
 	q{SELECT store_internal.raft_meet('00000000-0000-0000-0000-000000000001', 'other', '', '', 0)},
 	"SELECT store_internal.raft_meet('$id', 'other', '', '', 2)",
+	q{SELECT store_internal.raft_stored('a')},
 	q{SELECT store.field('{}', '{a}'), store.field_index_ddl('Pod', '{a}')},
 	q{INSERT INTO store.writable_resources (object) VALUES ('{"apiVersion": "v1", "kind": "Item",
 		"metadata": {"name": "a"}}'); TABLE store.writable_resources},

@@ -54,6 +54,7 @@ my %FUNCTIONS = (
 	raft_client_urls => [ 'peer', '' ],
 	raft_identity => [ 'identity', '' ],
 	raft_bytes => [ 'identity', q{'{"a": 1}'} ],
+	raft_stored => [ 'identity', q{'a'} ],
 	raft_stream => [ 'peer', undef ],    # gives the connection away
 	sees_prefix => [ 'read', q{'/'}, 'partly' ],
 	check_mirror_gaps => [ 'read', '0, 0, NULL', 'partly' ],

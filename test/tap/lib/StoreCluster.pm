@@ -385,6 +385,31 @@ sub term
 
 =pod
 
+=item $cluster->outrun()
+
+Write until a member that is stopped needs a Raft snapshot.  store.log_segment_size should be 1 MB
+at most.
+
+=cut
+
+sub outrun
+{
+	my ($self) = @_;
+	my $leader = $self->wait_for_leader;
+
+	# Some messages wait for it in the leader's memory.
+	my $missed = $self->status($leader, 'last_index') + 200;
+	my $filler = configmap('filler', '');
+
+	return $leader->poll_query_until('postgres', <<"SQL") || die 'the log is not compacted';
+SELECT max(first_index) > $missed FROM store.status, generate_series(1, 50) AS i,
+	store.put(jsonb_set($filler, '{data,value}',
+		(SELECT to_jsonb(string_agg(md5(i || ' ' || n), '')) FROM generate_series(1, 400) AS n)))
+SQL
+}
+
+=pod
+
 =item $cluster->wait_all_writable()
 
 Every running node takes part again: a barrier on it returns.
