@@ -52,6 +52,10 @@ static const int max_shared[N_SHARINGS] = {
 /* Calls gather behind those of their class for at most this long; see may_go(). */
 #define GATHER_MS			50
 
+/* Behind so few writes, a longer wait would add a round trip and save little. */
+#define FEW_WRITES			3
+#define FEW_WRITES_MS		3
+
 /* What may wait in a line before session_pool_is_full(). */
 #define MAX_WAITING			50000
 #define MAX_WAITING_BYTES	(64 * 1024 * 1024)
@@ -613,7 +617,8 @@ may_go(const SessionPool *pool, Sharing sharing)
 	int			n_ready = 0;
 	int			n_idle = 0;
 	int			n_unserved = 0;
-	int64_t		gather_until = 0;
+	int64_t		asked_at = 0;
+	int64_t		gather_until;
 
 	for (int i = 0; i < pool->size; i++)
 	{
@@ -624,13 +629,15 @@ may_go(const SessionPool *pool, Sharing sharing)
 		if (session->query != NULL)
 			n_calls[session->query->sharing] += session->n_calls;
 		if (session->query != NULL && session->query->sharing == sharing &&
-			session->asked_at + GATHER_MS > gather_until)
-			gather_until = session->asked_at + GATHER_MS;
+			session->asked_at > asked_at)
+			asked_at = session->asked_at;
 	}
 	if (n_calls[sharing] == 0)
 		return n_idle > 1 || n_ready == 1 || sharing == SHARES_SNAPSHOT || !pool->is_mixed;
 	for (int i = 0; i < N_SHARINGS && pool->is_mixed; i++)
 		n_unserved += n_calls[i] == 0 && i != SHARES_LEADER;	/* that has its own pool */
+	gather_until = asked_at +
+		(sharing == SHARES_COMMIT && n_calls[sharing] <= FEW_WRITES ? FEW_WRITES_MS : GATHER_MS);
 	if (gather_until > loop_now())
 		loop_wake_at(gather_until);
 	return n_idle > n_unserved &&
