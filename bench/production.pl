@@ -64,8 +64,8 @@ sub create_wal_files
 	return;
 }
 
-# Measure the systems in alternating rounds, every other one in reverse order.  Report every run, and
-# return the medians and ratios.
+# Measure the systems in alternating rounds, every other one in reverse order.  Report every run,
+# and return the medians and ratios.
 sub compare
 {
 	my ($title, @arguments) = @_;

@@ -22,9 +22,9 @@ sub sql { my ($node, $query) = @_; return $node->safe_psql('postgres', $query) }
 sub send_as
 {
 	my ($body) = @_;
+	my $function = 'store_internal.raft_stored(value bytea) RETURNS bytea';
 
-	sql($_, "CREATE OR REPLACE FUNCTION store_internal.raft_stored(value bytea) RETURNS bytea $body")
-	  for $leader, $other;
+	sql($_, "CREATE OR REPLACE FUNCTION $function $body") for $leader, $other;
 	return;
 }
 
@@ -35,14 +35,16 @@ $receiver->stop;
 sql($leader, <<'SQL') for 1, 2;
 SELECT put('/' || n, repeat('ab', n)) FROM unnest('{0, 1, 100, 5000, 700000}'::int[]) AS n;
 SELECT put('/random', string_agg(md5(random()::text), '')) FROM generate_series(1, 1000);
-SELECT put('/r/pods/shop/a', object('Pod', 'shop', 'a', jsonb_build_object('x', repeat('x', 9000))));
+SELECT put('/r/pods/shop/a', object('Pod', 'shop', 'a',
+	jsonb_build_object('x', repeat('x', 9000))));
 SQL
 $cluster->outrun;
 
 # Too short, and with a header that promises 200 bytes for the 1 that lz4 returns.
 send_as(q{RETURN '\x00'::bytea});
 $receiver->start;
-ok($receiver->wait_for_log(qr/a \s value \s has \s the \s wrong \s size/x), 'a short value is refused');
+ok($receiver->wait_for_log(qr/a \s value \s has \s the \s wrong \s size/x),
+	'a short value is refused');
 $receiver->stop;
 my $offset = -s $receiver->logfile;
 send_as(sprintf q{RETURN '\x%s1061'::bytea}, unpack 'H*', pack 'L', 1 << 30 | 200);
