@@ -112,7 +112,8 @@ is_deeply(
 	[ map { ($_, $_ % 2 ? undef : $_) } 1000 .. 1599 ],
 	'each keep-alive of a stream gets its own response, in order');
 cmp_ok($leader->safe_psql('postgres', $barriers) - $n_barriers, '<', 50, 'they travel in batches');
-ok(!$leader->log_contains(qr/authorized: user=peer/, $offset), 'over a kept connection');
+ok(!$leader->log_contains(qr/authorized: user=peer.*store requests from/, $offset),
+	'over a kept connection');
 is( $leader->safe_psql('postgres', <<'SQL'), 't', 'that connection is terminated');
 SELECT bool_and(pg_terminate_backend(pid, 60000)) FROM pg_stat_activity
 WHERE application_name LIKE 'store requests from %'
