@@ -59,10 +59,7 @@ is_between(int64 value, int64 min, int64 max)
 	return (min == 0 || value >= min) && (max == 0 || value <= max);
 }
 
-/*
- * Return what a request sees of a key.  Keys alone come from an index in etcd
- * that has no leases.
- */
+/* Return what a request sees of a key. */
 static KeyValue
 shown(const RangeRequest *request, const KeyValue *kv)
 {
@@ -70,8 +67,6 @@ shown(const RangeRequest *request, const KeyValue *kv)
 
 	if (request->keys_only)
 		copy.value.length = 0;
-	if (request->keys_only && request->target != SORT_VALUE)
-		copy.lease = 0;
 	return copy;
 }
 

@@ -240,7 +240,7 @@ ask('lease/grant', { ID => 5, TTL => 1000 });
 ask('kv/put', { key => encoded($_), lease => 5 }) for '/q/2', '/q/1', '/q/1', '/q/3';
 is(shown(ask('kv/range', {%all}), 'lease'), '/q/1=5 /q/2=5 /q/3=5', 'keys have their lease');
 is(shown(ask('kv/range', { %all, keys_only => JSON::PP::true }), 'lease'),
-	'/q/1=- /q/2=- /q/3=-', 'but not if they are asked for alone');
+	'/q/1=5 /q/2=5 /q/3=5', 'also if they are asked for alone');
 is(shown(ask('kv/range', { %all, limit => 1, sort_target => 'VERSION' }), 'version'),
 	'/q/2=1', 'without an order the limit, and one more, comes before the sort');
 is(shown(ask('kv/range', { %all, limit => 1, sort_target => 'MOD', sort_order => 'DESCEND' }),

@@ -262,6 +262,11 @@ func normalizeTxn(request *pb.TxnRequest, response *pb.TxnResponse) {
 // normalizeRange puts keys with the same version, for example, into one order. Which of
 // them a limit cuts off is left to the server, so their names are left out.
 func normalizeRange(request *pb.RangeRequest, response *pb.RangeResponse) {
+	if request.KeysOnly { // etcd 3.7 omits the lease, unlike the release that the endpoint reports
+		for _, kv := range response.Kvs {
+			kv.Lease = 0
+		}
+	}
 	sortedBy := func(i int) string {
 		kv := response.Kvs[i]
 		switch request.SortTarget { // a value that is not shown is empty here
