@@ -5,11 +5,11 @@
  *
  * One session reads all changes, one after the other, as long as there are watchers.
  * Each goes to the level watchers that the index names, whatever their number.  The
- * latest of them are kept for a while, so that a watcher that fell behind by little
- * becomes level again without asking the member; the others ask for their range.
+ * latest of them are kept for a while, so that a watcher that begins or fell behind by
+ * little becomes level without asking the member.  The others ask for their range, a part at
+ * a time.  Roles take turns at that, as do the streams of a role and the watchers of a stream.
  *
- * A new watcher that begins in the past or the future asks in any case: only the member
- * knows what has been compacted.
+ * A new watcher that begins in the future, or where history may be compacted, asks in any case.
  *
  * A watcher whose client may have lost its permission falls behind like a slow one, until it has
  * been authorized again (watch_access.c).
@@ -75,6 +75,7 @@ static size_t n_touched;
 static size_t touched_capacity;
 
 static void read_stream(void);
+static void ask_history(Watcher *watcher);
 
 /* Take a watcher out of the index; it has what the common stream had so far. */
 static void
@@ -264,14 +265,48 @@ become_level(Watcher *watcher)
 	n_level++;
 }
 
+/* Let a watcher wait until its stream's other watchers have had their turn at the history. */
+static void
+read_history(Watcher *watcher)
+{
+	WatchStream *stream = watcher->stream;
+
+	watcher->state = WATCHER_READING;
+	if (stream != NULL && stream->reader != NULL)
+	{
+		watcher->next_reader = stream->reader;
+		watcher->previous_reader = stream->reader->previous_reader;
+		watcher->previous_reader->next_reader = stream->reader->previous_reader = watcher;
+		return;
+	}
+	watcher->next_reader = watcher->previous_reader = watcher;
+	ask_history(watcher);
+}
+
+/* Take a watcher out of its stream's readers.  If it was its turn, it is now the next one's. */
+static void
+stop_reading(Watcher *watcher)
+{
+	WatchStream *stream = watcher->stream;
+
+	watcher->state = WATCHER_BEHIND;
+	watcher->query = NULL;
+	watcher->previous_reader->next_reader = watcher->next_reader;
+	watcher->next_reader->previous_reader = watcher->previous_reader;
+	if (stream == NULL || stream->reader != watcher)
+		return;
+	stream->reader = NULL;
+	if (watcher->next_reader != watcher)
+		ask_history(watcher->next_reader);
+}
+
 static void
 on_history(void *context, PGresult *result)
 {
 	Watcher    *watcher = context;
 	const char *state = PQresultErrorField(result, PG_DIAG_SQLSTATE);
 
-	watcher->query = NULL;
-	watcher->state = WATCHER_BEHIND;
+	stop_reading(watcher);
 	if (PQresultStatus(result) == PGRES_TUPLES_OK && PQntuples(result) > 0)
 	{
 		note_access_stamp(result);
@@ -288,7 +323,7 @@ on_history(void *context, PGresult *result)
 }
 
 static void
-read_history(Watcher *watcher)
+ask_history(Watcher *watcher)
 {
 	static const uint8_t no_end[] = {0};	/* as in etcd's requests */
 	const RangeNode *range = &watcher->range;
@@ -302,9 +337,12 @@ read_history(Watcher *watcher)
 	}
 	else if (end == range->key)
 		end = NULL;				/* a single key */
-	watcher->state = WATCHER_READING;
-	watcher->query = session_changes(history_pool, watcher->position, range->key,
-									 range->key_length, end, end_length,
+	if (watcher->stream != NULL)
+		watcher->stream->reader = watcher;
+	watcher->query = session_changes(history_pool,
+									 watcher->stream ? watcher->stream->call->role : NULL,
+									 watcher->position, range->key, range->key_length,
+									 end, end_length,
 									 ETCD_CHANGES_FROM(watcher->ordinal), 0, on_history, watcher);
 }
 
@@ -353,8 +391,14 @@ changes_follow(Watcher *watcher)
 	watcher->position = watcher->start - 1;
 	if (watcher->start == newest_revision + 1)
 		become_level(watcher);
-	else
+	else if (watcher->uncompacted == 0 || watcher->start < watcher->uncompacted ||
+			 watcher->start > newest_revision)
 		read_history(watcher);
+	else
+	{
+		watcher->state = WATCHER_BEHIND;
+		changes_resume(watcher);
+	}
 }
 
 void
@@ -368,7 +412,8 @@ changes_leave(Watcher *watcher)
 		fall_behind(watcher);
 	if (watcher->query != NULL)
 		query_forget(watcher->query);
-	watcher->query = NULL;
+	if (watcher->state == WATCHER_READING)
+		stop_reading(watcher);
 	if (watcher->state != WATCHER_CANCELED)
 		n_watchers--;
 	watcher->state = WATCHER_CANCELED;
@@ -510,7 +555,8 @@ static void
 read_stream(void)
 {
 	if (stream_query == NULL && n_watchers > 0)
-		stream_query = session_changes(stream_pool, part_revision ? part_revision - 1 : position,
+		stream_query = session_changes(stream_pool, NULL,
+									   part_revision ? part_revision - 1 : position,
 									   NULL, 0, NULL, 0, ETCD_CHANGES_FROM(part_ordinal),
 									   WAIT_MS, on_stream, NULL);
 }

@@ -273,8 +273,8 @@ session_call(SessionPool *pool, Sharing sharing, const char *role, const char *m
 }
 
 Query *
-session_changes(SessionPool *pool, int64_t after, const void *key, size_t key_length,
-				const void *range_end, size_t range_end_length, int max_bytes,
+session_changes(SessionPool *pool, const char *role, int64_t after, const void *key,
+				size_t key_length, const void *range_end, size_t range_end_length, int max_bytes,
 				int timeout_ms, QueryDone done, void *context)
 {
 	Query	   *query = allocate(sizeof(Query));
@@ -284,6 +284,7 @@ session_changes(SessionPool *pool, int64_t after, const void *key, size_t key_le
 	for (int i = 0; i < 8; i++)
 		interval[i] = (uint8_t) (timeout_us >> (8 * (7 - i)));
 	query->statement = STATEMENT_CHANGES;
+	query->line = line_of(role);
 	query->deadline = INT64_MAX;
 	query->done = done;
 	query->context = context;

@@ -76,10 +76,13 @@ extern Query *session_call(SessionPool *pool, Sharing sharing, const char *role,
 						   const char *method, const void *request, size_t length,
 						   int64_t deadline, QueryDone done, void *context);
 
-/* Ask store_internal.etcd_changes().  The key may be NULL: all keys. */
-extern Query *session_changes(SessionPool *pool, int64_t after, const void *key, size_t key_length,
-							  const void *range_end, size_t range_end_length, int max_bytes,
-							  int timeout_ms, QueryDone done, void *context);
+/*
+ * Ask store_internal.etcd_changes(), with the program's own privileges; the role only says whose
+ * turn it takes.  The key may be NULL: all keys.
+ */
+extern Query *session_changes(SessionPool *pool, const char *role, int64_t after, const void *key,
+							  size_t key_length, const void *range_end, size_t range_end_length,
+							  int max_bytes, int timeout_ms, QueryDone done, void *context);
 
 /* Tell that the answer is no longer wanted: done() will not be called. */
 extern void query_forget(Query *query);

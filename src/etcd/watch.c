@@ -400,6 +400,17 @@ begin_watcher(Watcher *watcher)
 	changes_follow(watcher);
 }
 
+static int64_t
+read_uncompacted(const PGresult *result)
+{
+	ProtobufField fields[PB_WATCH_UNCOMPACTED + 1];
+	size_t		length;
+	const uint8_t *answer = service_answer(result, &length);
+
+	protobuf_read(answer, length, fields, PB_WATCH_UNCOMPACTED + 1);
+	return (int64_t) fields[PB_WATCH_UNCOMPACTED].value;
+}
+
 /* Begin a watcher if the member says that its client may read what it watches. */
 static void
 on_judged(void *context, PGresult *result)
@@ -413,7 +424,10 @@ on_judged(void *context, PGresult *result)
 	{
 		call->watch->asked = NULL;
 		if (error == NULL)
+		{
+			watcher->uncompacted = read_uncompacted(result);
 			begin_watcher(watcher);
+		}
 		else if (status == ETCD_UNAVAILABLE ||
 				 (call->watch->n_watchers > 0 && access_needs_login(status, error)))
 		{

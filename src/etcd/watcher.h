@@ -20,7 +20,7 @@
 typedef enum WatcherState
 {
 	WATCHER_LEVEL,				/* in the index */
-	WATCHER_READING,			/* a query for its past is under way */
+	WATCHER_READING,			/* a query for its past is under way, or waits its turn */
 	WATCHER_BEHIND,				/* goes on when its client has read what there is */
 	WATCHER_CANCELED			/* its client knows, and will cancel it, too */
 } WatcherState;
@@ -45,6 +45,7 @@ typedef struct Watcher
 	bool		ignores_puts;
 	bool		ignores_deletions;
 	int64_t		asked_start;	/* start_revision of the request */
+	int64_t		uncompacted;	/* the first such revision when it began; 0: not known */
 
 	Authorization authorization;
 	int			check_position; /* in its stream's pending check, from 1; 0: not in it */
@@ -56,6 +57,8 @@ typedef struct Watcher
 	int			ordinal;		/* and the events of the next revision before this one */
 	size_t		held_bytes;		/* of its events that await the rest of their revision */
 	Query	   *query;
+	struct Watcher *previous_reader;	/* in its stream's ring, while WATCHER_READING */
+	struct Watcher *next_reader;
 	uint64_t	batch;			/* the last one that had a change for it */
 	bool		is_skipping;	/* that one: it has no room, or is not authorized */
 
@@ -88,6 +91,7 @@ struct WatchStream
 	int64_t		next_id;
 	int64_t		notify_at;		/* the next notice of progress */
 	Watcher    *asked;			/* is judged by the member: it is to begin */
+	Watcher    *reader;			/* of those that read their past, the one with a query */
 	AccessPass	pass;
 	Query	   *query;			/* for the revision that progress must reach */
 	int64_t		wanted_progress;	/* that revision, or 0 */

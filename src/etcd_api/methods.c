@@ -157,7 +157,8 @@ static const EtcdMethod methods[] = {
 	{"KV/Compact", decode_numbers, authorize_all, etcd_compact, .confirm = CONFIRM_WHEN_APPLIED},
 
 	/* store-etcd runs the watcher once it is authorized. */
-	{"Watch/Watch", decode_watch, authorize_watch, NULL, .confirm = CONFIRM_WITH_LEADER},
+	{"Watch/Watch", decode_watch, authorize_watch, etcd_begin_watch,
+	.confirm = CONFIRM_WITH_LEADER},
 
 	{"Lease/LeaseGrant", decode_numbers, authorize_grant, etcd_lease_grant, always,
 	.confirm = CONFIRM_WHEN_APPLIED},

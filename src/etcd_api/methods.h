@@ -35,6 +35,7 @@ extern EtcdExecute etcd_lease_list;
 extern void etcd_lease_finish(EtcdCall *calls, int n);
 
 /* watch.c */
+extern EtcdExecute etcd_begin_watch;
 extern EtcdExecute etcd_note_import;
 extern EtcdExecute etcd_reauthorize;
 

@@ -38,11 +38,13 @@
 #include "storage/cluster_data.h"
 #include "storage/event_history.h"
 #include "storage/history_jump.h"
+#include "storage/key_history.h"
 #include "storage/key_request.h"
 #include "storage/key_tombstones.h"
 #include "storage/lmgr.h"
 #include "storage/segment_ring.h"
 #include "storage/table_writer.h"
+#include "utils/array.h"
 #include "utils/builtins.h"
 #include "utils/inval.h"
 #include "utils/memutils.h"
@@ -53,6 +55,9 @@ STORE_FUNCTION(store_etcd_changes);
 
 /* Rows that are fetched at a time. */
 #define FETCH_ROWS	256
+
+/* Revisions that one call reads, of those that key_history_revisions() has found. */
+#define CHOSEN_REVISIONS	512
 
 /* In parts, a result ends between revisions at the first size, and within one at the second. */
 #define BATCH_BYTES	(1024 * 1024)
@@ -112,10 +117,13 @@ static const char changes_query[] =
 	" AND first.key OPERATOR(pg_catalog.=) e.key"
 	" AND first.revision OPERATOR(pg_catalog.=) e.revision"
 	" ORDER BY first.ordinal USING OPERATOR(pg_catalog.<) LIMIT 1) AS f ON true"
-	" WHERE (e.revision, e.ordinal) OPERATOR(pg_catalog.>=) ($1, $4)"
+	" WHERE %2$s"
 	" AND ($2 IS NULL OR e.key OPERATOR(pg_catalog.>=) $2)"
 	" AND ($3 IS NULL OR e.key OPERATOR(pg_catalog.<) $3)"
 	" ORDER BY e.revision USING OPERATOR(pg_catalog.<), e.ordinal USING OPERATOR(pg_catalog.<)";
+
+static const char following_events[] = "(e.revision, e.ordinal) OPERATOR(pg_catalog.>=) ($1, $4)";
+static const char chosen_events[] = "e.revision OPERATOR(pg_catalog.=) ANY ($5)";
 
 enum
 {
@@ -219,21 +227,24 @@ find_segment(int64 after)
 }
 
 static SPIPlanPtr
-prepare_query(int segment)
+prepare_query(int segment, bool is_chosen)
 {
-	static SPIPlanPtr plans[HISTORY_SEGMENTS + 1];
-	Oid			types[] = {INT8OID, BYTEAOID, BYTEAOID, INT4OID};
+	static SPIPlanPtr plans[HISTORY_SEGMENTS + 1][2];
+	SPIPlanPtr *plan = &plans[segment][is_chosen];
+	Oid			types[] = {INT8OID, BYTEAOID, BYTEAOID, INT4OID, INT8ARRAYOID};
 	const char *table = segment == HISTORY_SEGMENTS ? "store.key_events" :
 		psprintf("store.key_events_%d", segment);
 
-	if (plans[segment] == NULL)
+	if (*plan == NULL)
 	{
-		plans[segment] = SPI_prepare_cursor(psprintf(changes_query, table), lengthof(types), types,
-											CURSOR_OPT_GENERIC_PLAN | CURSOR_OPT_FAST_PLAN);
-		if (plans[segment] == NULL || SPI_keepplan(plans[segment]) != 0)
+		*plan = SPI_prepare_cursor(psprintf(changes_query, table,
+											is_chosen ? chosen_events : following_events),
+								   lengthof(types), types,
+								   CURSOR_OPT_GENERIC_PLAN | CURSOR_OPT_FAST_PLAN);
+		if (*plan == NULL || SPI_keepplan(*plan) != 0)
 			elog(ERROR, "could not prepare a query on the store");
 	}
-	return plans[segment];
+	return *plan;
 }
 
 /* Tell whether a result of this size is full.  Within a revision, note where to continue. */
@@ -250,23 +261,29 @@ ends_before(ChangesRequest *request, const Datum *row, int64 size, int64 *last)
 }
 
 /*
- * Return the changes after a revision, as the active snapshot sees them.  False if the
- * limit came first; *last is the revision up to which they are complete then.
+ * Return the changes after a revision, as the active snapshot sees them; with an array, only
+ * those at its revisions.  False if the limit came first; *last is the revision up to which
+ * they are complete then.
  */
 static bool
-return_changes(ChangesRequest *request, int64 after, ReturnSetInfo *result, int64 *last)
+return_changes(ChangesRequest *request, int64 after, ArrayType *chosen, ReturnSetInfo *result,
+			   int64 *last)
 {
 	Datum		args[] = {
-		Int64GetDatum(after + 1), request->key, request->end, Int32GetDatum(request->ordinal)
+		Int64GetDatum(after + 1), request->key, request->end, Int32GetDatum(request->ordinal),
+		PointerGetDatum(chosen)
 	};
-	char		nulls[] = {' ', request->has_key ? ' ' : 'n', request->has_end ? ' ' : 'n', ' '};
+	char		nulls[] = {
+		' ', request->has_key ? ' ' : 'n', request->has_end ? ' ' : 'n', ' ', chosen ? ' ' : 'n'
+	};
 	MemoryContext row_context = AllocSetContextCreate(CurrentMemoryContext, "store etcd change",
 													  ALLOCSET_DEFAULT_SIZES);
 	int64		size = 0;
 	bool		is_complete = true;
 	Portal		portal;
 
-	portal = SPI_cursor_open(NULL, prepare_query(find_segment(after)), args, nulls, true);
+	portal = SPI_cursor_open(NULL, prepare_query(find_segment(after), chosen != NULL), args, nulls,
+							 true);
 	do
 	{
 		SPI_cursor_fetch(portal, true, FETCH_ROWS);
@@ -290,6 +307,44 @@ return_changes(ChangesRequest *request, int64 after, ReturnSetInfo *result, int6
 	} while (SPI_processed == FETCH_ROWS && is_complete);
 	SPI_cursor_close(portal);
 	return is_complete;
+}
+
+/*
+ * Return the changes after a revision and up to another, or the first of them.  Returns the
+ * revision up to which they are complete.
+ */
+static int64
+return_history(ChangesRequest *request, int64 after, int64 upto, ReturnSetInfo *result)
+{
+	ArrayType  *chosen = NULL;
+	int64	   *revisions;
+	int64		last = after;
+	int			n = -1;
+	int			level;
+
+	if (request->has_key && request->in_parts && request->ordinal == 0)
+		n = key_history_revisions(GetActiveSnapshot(), &request->range, after, upto, &revisions);
+	if (n == 0)
+		return upto;
+	if (n > CHOSEN_REVISIONS)
+	{
+		n = CHOSEN_REVISIONS;
+		upto = revisions[n - 1];
+	}
+	if (n > 0)
+	{
+		Datum		elements[CHOSEN_REVISIONS];
+
+		for (int i = 0; i < n; i++)
+			elements[i] = Int64GetDatum(revisions[i]);
+		chosen = construct_array(elements, n, INT8OID, sizeof(int64), FLOAT8PASSBYVAL,
+								 TYPALIGN_DOUBLE);
+	}
+	level = api_open_queries();
+	if (return_changes(request, after, chosen, result, &last))
+		last = upto;
+	api_close_queries(level);
+	return last;
 }
 
 /* Refuse a watcher.  The detail is the revision at which it may start again. */
@@ -450,7 +505,6 @@ read_changes(ChangesRequest *request, ReturnSetInfo *result)
 	StatementScope scope;
 	AppliedPosition position;
 	int64		last;
-	int			level;
 
 	if (return_recent(request, result, &last))
 		return last;
@@ -464,12 +518,7 @@ read_changes(ChangesRequest *request, ReturnSetInfo *result)
 	last = find_start(request, &position, result);
 	request->floor = request->is_feed ? 0 : (int64) position.key_floor;
 	if ((int64) position.key_revision > last)
-	{
-		level = api_open_queries();
-		if (return_changes(request, last, result, &last))
-			last = (int64) position.key_revision;
-		api_close_queries(level);
-	}
+		last = return_history(request, last, (int64) position.key_revision, result);
 	PopActiveSnapshot();
 	statement_leave(&scope);
 	return last;
@@ -544,6 +593,18 @@ access_stamp(void)
 
 	UnregisterSnapshot(snapshot);
 	return bytes_to_datum((Bytes) {(const char *) &stamp, sizeof(stamp)});
+}
+
+/* Tell store-etcd from which revision on no compaction concerns a new watcher. */
+const EtcdError *
+etcd_begin_watch(EtcdCall *call, StringInfo buf)
+{
+	Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());
+
+	response_number(buf, PB_WATCH_UNCOMPACTED,
+					(int64) state_machine_position(snapshot).key_floor + 1);
+	UnregisterSnapshot(snapshot);
+	return NULL;
 }
 
 /* List those of a stream's ranges that its client can no longer read. */

@@ -169,6 +169,9 @@ enum
 
 	PB_REAUTHORIZE_DENIED = 2,
 
+	/* In the answer to Watch/Watch, which no client sees.  Release 0.2 sends none. */
+	PB_WATCH_UNCOMPACTED = 3,	/* the first revision above the compaction revision */
+
 	PB_METRICS_TEXT = 2,
 };
 

@@ -13,8 +13,10 @@
 #include "access/tableam.h"
 #include "common/compat.h"
 #include "ipc/node_status.h"
+#include "lib/qunique.h"
 #include "miscadmin.h"
 #include "storage/event_history.h"
+#include "storage/key_range.h"
 #include "storage/key_store.h"
 #include "storage/segment_ring.h"
 #include "storage/state_machine.h"
@@ -25,6 +27,12 @@
 #include "utils/snapmgr.h"
 
 #define PREVIOUS_MOD_REVISION	(KEY_EVENTS_PREVIOUS + KEYS_MOD_REVISION - KEYS_VALUE)
+
+/* With fewer events after a revision, reading all of them is cheap. */
+#define FEW_EVENTS		1000
+
+/* With more of them in a range, reading all soon finds enough. */
+#define MANY_EVENTS		20000
 
 typedef struct SegmentCursor
 {
@@ -60,13 +68,12 @@ key_range_conditions(const KeyRange *range, ScanKeyData *conditions)
 	return 2;
 }
 
-KeyHistory *
-key_history_open(Snapshot snapshot, const KeyRange *range, int64 revision)
+static KeyHistory *
+open_cursors(Snapshot snapshot, const KeyRange *range, int64 revision, bool want_entries)
 {
 	KeyHistory *history = palloc0(sizeof(KeyHistory));
 	ScanKeyData conditions[3];
 	int			n = key_range_conditions(range, conditions);
-	uint64		gone;
 
 	ScanKeyInit(&conditions[n++], 2, BTGreaterStrategyNumber, F_INT8GT, Int64GetDatum(revision));
 	history->revision = revision;
@@ -87,13 +94,21 @@ key_history_open(Snapshot snapshot, const KeyRange *range, int64 revision)
 													 RelationGetNamespace(table)),
 								   AccessShareLock);
 		cursor->scan = index_beginscan(table, cursor->index, snapshot, NULL, n, 0);
+		cursor->scan->xs_want_itup = want_entries;
 		index_rescan(cursor->scan, conditions, n, NULL, 0);
 		cursor->is_consumed = true;
 		history->n_cursors++;
 	}
+	return history;
+}
+
+KeyHistory *
+key_history_open(Snapshot snapshot, const KeyRange *range, int64 revision)
+{
+	KeyHistory *history = open_cursors(snapshot, range, revision, false);
+	uint64		gone = pg_atomic_read_u64(&progress->history_gone);
 
 	/* TRUNCATE ignores snapshots; see event_history.c. */
-	gone = pg_atomic_read_u64(&progress->history_gone);
 	if (IsMVCCSnapshot(snapshot) && gone > (uint64) revision &&
 		gone > state_machine_position(snapshot).floor)
 		ereport(ERROR,
@@ -181,4 +196,68 @@ key_history_growth(KeyHistory *history)
 				DatumGetBool(slot->tts_values[KEY_EVENTS_DELETED]);
 	}
 	return growth;
+}
+
+/* Tell whether few events follow the revision, in any range. */
+static bool
+has_few_events(KeyHistory *history)
+{
+	int			n = 0;
+
+	for (int i = 0; i < history->n_cursors; i++)
+	{
+		while (n < FEW_EVENTS &&
+			   index_getnext_tid(history->cursors[i].reader.ordered, ForwardScanDirection) != NULL)
+			n++;
+	}
+	return n < FEW_EVENTS;
+}
+
+/* Collect the revisions of the range's index entries, and return how many; -1: too many. */
+static int
+collect_revisions(KeyHistory *history, int64 upto, int64 *revisions)
+{
+	int			n = 0;
+
+	for (int i = 0; i < history->n_cursors; i++)
+	{
+		IndexScanDesc scan = history->cursors[i].scan;
+		bool		isnull;
+
+		while (index_getnext_tid(scan, ForwardScanDirection) != NULL)
+		{
+			CHECK_FOR_INTERRUPTS();
+			if (n == MANY_EVENTS)
+				return -1;
+			revisions[n] = DatumGetInt64(index_getattr(scan->xs_itup, 2, scan->xs_itupdesc,
+													   &isnull));
+			n += revisions[n] <= upto;
+		}
+	}
+	return n;
+}
+
+static int
+compare_revisions(const void *a, const void *b)
+{
+	return compare_numbers(*(const int64 *) a, *(const int64 *) b);
+}
+
+int
+key_history_revisions(Snapshot snapshot, const KeyRange *range, int64 after, int64 upto,
+					  int64 **revisions)
+{
+	KeyHistory *history = open_cursors(snapshot, range, after, true);
+	int			n = -1;
+
+	if (!has_few_events(history))
+	{
+		*revisions = palloc(MANY_EVENTS * sizeof(int64));
+		n = collect_revisions(history, upto, *revisions);
+	}
+	key_history_close(history);
+	if (n <= 0)
+		return n;
+	qsort(*revisions, n, sizeof(int64), compare_revisions);
+	return (int) qunique(*revisions, n, sizeof(int64), compare_revisions);
 }

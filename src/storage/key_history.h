@@ -36,4 +36,13 @@ extern bool key_history_next(KeyHistory *history, Datum *values);
 /* Read all changes instead, and return the number of creations minus that of deletions. */
 extern int64 key_history_growth(KeyHistory *history);
 
+/*
+ * Find the revisions after one, up to another, at which a range may have changed, in ascending
+ * order.  This reads only the range's own index entries, so other keys' changes cost nothing.
+ * Returns how many there are, or -1 if it is cheaper to read all events in order.  The caller
+ * must have the segments locked.
+ */
+extern int	key_history_revisions(Snapshot snapshot, const KeyRange *range, int64 after,
+								  int64 upto, int64 **revisions);
+
 #endif							/* STORE_KEY_HISTORY_H */
