@@ -107,7 +107,8 @@ DECLARE
 BEGIN
 	FOR gap IN SELECT DISTINCT ON (prefix) * FROM store.mirror_gaps
 		WHERE revisions && int8range(least($1, $2), $2, '[]')
-			AND (path IS NULL OR starts_with(path, prefix) OR starts_with(prefix, path))
+			AND (path IS NULL OR starts_with(path, prefix) OR starts_with(prefix, path)
+				OR starts_with(split_part(path, ':', 1) || '/', prefix))	-- a workspace of kcp
 		ORDER BY prefix, revisions DESC
 	LOOP
 		RAISE WARNING 'history of mirror "%" has a gap', gap.prefix USING

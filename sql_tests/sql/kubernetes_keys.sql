@@ -25,6 +25,27 @@ SELECT encode(k.key, 'escape') AS path, o.origin, object ->> 'apiVersion' AS api
 FROM store.keys AS k LEFT JOIN store.objects AS o USING (key)
 WHERE key >= '/k' AND key < '/k0' ORDER BY key;
 
+-- kcp has a workspace in each key; similar keys of other API servers keep their origin
+SELECT bool_and(pg_temp.call('KV/Put', '/k/w/' || path, jsonb_strip_nulls(jsonb_build_object(
+	'apiVersion', version, 'kind', kind,
+	'metadata', jsonb_build_object('name', 'a', 'namespace', namespace)))::text::bytea))
+FROM (VALUES ('core/configmaps/first/shop/a', 'v1', 'ConfigMap', 'shop'),
+		('core/configmaps/system:admin/shop/a', 'v1', 'ConfigMap', 'shop'),
+		('core/namespaces/first/a', 'v1', 'Namespace', NULL),
+		('rbac.authorization.k8s.io/roles/first/shop/a', 'rbac.authorization.k8s.io/v1', 'Role',
+			'shop'),
+		('example.com/mice/customresources/first/a', 'example.com/v1', 'Mouse', NULL),
+		('example.com/mice/' || repeat('0f', 32) || '/second/shop/a', 'example.com/v1', 'Mouse',
+			'shop'),
+		('core/blue/configmaps/shop/a', 'v1', 'ConfigMap', 'shop'),
+		('example.com/mice/shop/a', 'example.com/v1', 'Mouse', 'shop')
+	) AS example (path, version, kind, namespace);
+SELECT bool_and(pg_temp.call('KV/Put', '/k/w/' || path, 'k8s:enc:aescbc:v1:key:data'))
+FROM unnest('{core/secrets/first/shop/a, core/secrets/pods/shop/a, core/pods/secrets/shop/a,
+	core/blue/pods/shop/a}'::text[]) AS path;
+SELECT left(encode(key, 'escape'), 50) AS path, origin, kind, namespace FROM store.keys
+WHERE key >= '/k/w/' AND key < '/k/w0' ORDER BY key;
+
 -- CBOR as kube-apiserver writes it, and cut short
 \set widget '\\331\\331\\367\\243DkindFWidgetJapiVersionNexample.com/v1'
 \set widget :widget 'Hmetadata\\243DnameAbInamespaceDshopFlabels\\241CappCweb'

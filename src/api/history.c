@@ -103,7 +103,8 @@ sees_origin(const char *origin)
 	Oid			types[] = {TEXTOID, BYTEAOID, BYTEAOID};
 	Datum		args[] = {
 		CStringGetTextDatum(origin),
-		bytes_to_datum(bytes_from_string(psprintf("%s/", origin))),
+		/* The keys of a workspace of kcp have the prefix before the colon. */
+		bytes_to_datum(bytes_from_string(psprintf("%.*s/", (int) strcspn(origin, ":"), origin))),
 		bytes_to_datum(bytes_from_string(psprintf("%s%c", origin, '/' + 1)))
 	};
 	bool		found;

@@ -212,3 +212,68 @@ kubernetes_key_parse(Bytes key, KubernetesClaims *claims, Bytes *prefix)
 	*claims = (KubernetesClaims) {.name = name};
 	return parse_resource(key, claims, prefix);
 }
+
+/* ------------------------------------------------------------------------
+ * kcp
+ * ------------------------------------------------------------------------
+ */
+
+/* Bytes of an APIExport's identity: a SHA-256 hash in hexadecimal. */
+#define IDENTITY_LENGTH	64
+
+static const Bytes core_group = {"core", 4};
+
+static bool
+is_custom_segment(Bytes part)
+{
+	if (part.length != IDENTITY_LENGTH)
+		return bytes_compare(part, bytes_from_string("customresources")) == 0;
+	return strspn(pnstrdup(part.data, part.length), "0123456789abcdef") == IDENTITY_LENGTH;
+}
+
+static Bytes
+workspace_origin(Bytes prefix, Bytes workspace)
+{
+	return bytes_from_string(psprintf("%.*s:%.*s", (int) prefix.length, prefix.data,
+									  (int) workspace.length, workspace.data));
+}
+
+bool
+kubernetes_key_workspace(Bytes key, Bytes group, const KubernetesClaims *claims, Bytes *origin)
+{
+	char	   *kind = pnstrdup(claims->kind.data, claims->kind.length);
+	Bytes		workspace;
+	Bytes		part;
+
+	if (kind[0] == '\0' || !take_part(&key, &part, &claims->name) ||
+		(claims->namespace.length > 0 && !take_part(&key, &part, &claims->namespace)) ||
+		!take_part(&key, &workspace, NULL) || !take_part(&key, &part, NULL))
+		return false;
+
+	/* Without the plural, a prefix such as /core/blue would pass for a group and a resource. */
+	if (!(is_custom_segment(part) ? take_part(&key, &part, NULL) : is_plural(part, kind)) ||
+		!take_part(&key, &part, group.length > 0 ? &group : &core_group))
+		return false;
+	*origin = workspace_origin(key, workspace);
+	return true;
+}
+
+bool
+kubernetes_key_parse_workspace(Bytes key, KubernetesClaims *claims, Bytes *origin)
+{
+	KubernetesClaims found = {0};
+	Bytes		workspace;
+	Bytes		resource;
+	Bytes		group;
+
+	/* The usual layout has a Secret there, which must stay one. */
+	if (!take_part(&key, &found.name, NULL) || !take_part(&key, &found.namespace, NULL) ||
+		!take_part(&key, &workspace, NULL) || is_plural(workspace, "Secret") ||
+		!take_part(&key, &resource, NULL) || !take_part(&key, &group, &core_group) ||
+		!kind_of_resource(resource, &found) ||
+		bytes_compare(found.api_version, bytes_from_string("v1")) != 0)
+		return false;
+	*claims = found;
+	*origin = workspace_origin(key, workspace);
+	return true;
+}

@@ -377,7 +377,8 @@ kubernetes_identify(Bytes key, Bytes value, int rules, KubernetesIdentity *ident
 	}
 	else if (value.length > 0 && value.data[0] == '{')
 		read_json(value, &claims);
-	if (is_by_key && !kubernetes_key_parse(key, &claims, &origin))
+	if (is_by_key && !(rules >= 3 && kubernetes_key_parse_workspace(key, &claims, &origin)) &&
+		!kubernetes_key_parse(key, &claims, &origin))
 		return false;
 	if (claims.api_version.length == 0 || claims.kind.length == 0 || claims.name.length == 0)
 		return false;
@@ -396,7 +397,8 @@ kubernetes_identify(Bytes key, Bytes value, int rules, KubernetesIdentity *ident
 	}
 	if (group.length > MAX_GROUP || version.length > MAX_KIND || claims.kind.length > MAX_KIND ||
 		jsonb_text(key).data != key.data ||
-		(!is_by_key && !kubernetes_key_prefix(key, group, &claims, &origin)))
+		(!is_by_key && !(rules >= 3 && kubernetes_key_workspace(key, group, &claims, &origin)) &&
+		 !kubernetes_key_prefix(key, group, &claims, &origin)))
 		return false;
 
 	identity->key.api_group = string_of(group);

@@ -27,7 +27,7 @@
 typedef struct KubernetesIdentity
 {
 	ResourceKey key;
-	char	   *origin;			/* the prefix that all keys of its API server have */
+	char	   *origin;			/* the prefix of its API server's keys; see kubernetes_key.h */
 	bool		has_uid;
 	pg_uuid_t	uid;
 	int64		generation;

@@ -26,6 +26,9 @@
 #define MARK_SECTION	"keys"
 #define MARK_NAME		"reclassified"
 
+/* The last command version that changed the rules.  From version 3 on, the mark has that byte. */
+#define CURRENT_RULES	3
+
 /* The text columns from origin to name, which both tables have. */
 #define IDENTITY_COLUMNS	(KEYS_UID - KEYS_ORIGIN)
 
@@ -37,20 +40,24 @@ typedef struct KeyRow
 } KeyRow;
 
 /* An aborted transaction ends the worker, so this cannot get ahead of the table. */
-static bool is_current = true;
+static int	rules = CURRENT_RULES;
+static int	former_rules;		/* during an upgrade */
 
 void
 key_identity_open(void)
 {
 	Bytes		value;
 
-	is_current = cluster_data_get(SnapshotSelf, MARK_SECTION, bytes_from_string(MARK_NAME), &value);
+	if (!cluster_data_get(SnapshotSelf, MARK_SECTION, bytes_from_string(MARK_NAME), &value))
+		rules = 1;
+	else
+		rules = value.length == 0 ? 2 : value.data[0];
 }
 
 bool
-key_identity_is_current(void)
+key_identity_is_current(int version)
 {
-	return is_current;
+	return rules >= Min(version, CURRENT_RULES);
 }
 
 static Datum
@@ -67,7 +74,7 @@ key_identity_describe(Datum *values, bool *isnull)
 
 	memset(&isnull[KEYS_ORIGIN], true, KEYS_COLUMNS - KEYS_ORIGIN);
 	if (!kubernetes_identify(bytes_from_datum(values[KEYS_KEY]),
-							 bytes_from_datum(values[KEYS_VALUE]), is_current ? 2 : 1, &object))
+							 bytes_from_datum(values[KEYS_VALUE]), rules, &object))
 		return;
 	if (pg_atomic_read_u32(&progress->no_key_objects))
 		pg_atomic_write_u32(&progress->no_key_objects, 0);
@@ -103,7 +110,23 @@ bool
 key_identity_covers(const Datum *after, const bool *after_isnull,
 					const Datum *before, const bool *before_isnull)
 {
-	return !is_current || is_same_identity(after, after_isnull, before, before_isnull, false);
+	return rules < 2 || is_same_identity(after, after_isnull, before, before_isnull, false);
+}
+
+/*
+ * Tell, without its value, whether the new rules may identify a row otherwise.  Those of version 3
+ * differ only for kcp's keys, whose group the earlier ones left in the origin.
+ */
+static bool
+may_change(Datum key, const Datum *identity, const bool *isnull)
+{
+	Bytes		bytes = bytes_from_datum(key);
+
+	if (former_rules < 2 || strstr(pnstrdup(bytes.data, bytes.length), "/core/") != NULL)
+		return true;
+	return !isnull[0] &&
+		strstr(TextDatumGetCString(identity[0]),
+			   psprintf("/%s/", TextDatumGetCString(identity[KEYS_API_GROUP - KEYS_ORIGIN]))) != NULL;
 }
 
 /* Correct a row of store.keys in place; false if it is right already. */
@@ -112,6 +135,8 @@ correct_key(KeyStore *store, Datum *values, bool *isnull)
 {
 	KeyRow		old;
 
+	if (!may_change(values[KEYS_KEY], &values[KEYS_ORIGIN], &isnull[KEYS_ORIGIN]))
+		return false;
 	memcpy(old.values, values, sizeof(old.values));
 	memcpy(old.isnull, isnull, sizeof(old.isnull));
 	key_identity_describe(values, isnull);
@@ -140,6 +165,8 @@ correct_event(KeyStore *store, Datum *values, bool *isnull)
 	KubernetesClaims claims;
 	Bytes		prefix;
 
+	if (!may_change(values[KEY_EVENTS_KEY], &values[KEY_EVENTS_OBJECT], &isnull[KEY_EVENTS_OBJECT]))
+		return false;
 	memset(row.isnull, true, sizeof(row.isnull));
 	row.values[KEYS_KEY] = values[KEY_EVENTS_KEY];
 	row.values[KEYS_VALUE] = values[KEY_EVENTS_PREVIOUS];
@@ -148,7 +175,8 @@ correct_event(KeyStore *store, Datum *values, bool *isnull)
 
 	/* Finding the new value is expensive, so skip the keys of other applications. */
 	if (row.isnull[KEYS_KIND] &&
-		(!isnull[KEY_EVENTS_OBJECT] || kubernetes_key_parse(range.key, &claims, &prefix)))
+		(!isnull[KEY_EVENTS_OBJECT] || kubernetes_key_parse(range.key, &claims, &prefix) ||
+		 (rules >= 3 && kubernetes_key_parse_workspace(range.key, &claims, &prefix))))
 		key_store_scan(store, &range, DatumGetInt64(values[KEY_EVENTS_REVISION]), true,
 					   describe_visited, &row);
 
@@ -186,11 +214,14 @@ correct_table(Oid table, bool (*correct) (KeyStore *store, Datum *values, bool *
 }
 
 void
-key_identity_upgrade(void)
+key_identity_upgrade(int version)
 {
-	is_current = true;
+	char		mark = (char) Min(version, CURRENT_RULES);
+
+	former_rules = rules;
+	rules = mark;
 	correct_table(table_oid("keys"), correct_key);
 	for (int i = 0; i < HISTORY_SEGMENTS; i++)
 		correct_table(segment_oid("key_events", i), correct_event);
-	cluster_data_put(MARK_SECTION, bytes_from_string(MARK_NAME), bytes_from_string(""));
+	cluster_data_put(MARK_SECTION, bytes_from_string(MARK_NAME), (Bytes) {&mark, rules >= 3});
 }

@@ -660,13 +660,13 @@ raise_key_floor(uint64 index)
 static void
 upgrade_keys(int version)
 {
-	if (version < 2 || key_identity_is_current())
+	if (key_identity_is_current(version))
 		return;
 	if (machine.keys != NULL)
 		key_store_close(machine.keys);
 	machine.keys = NULL;
 	history_flush(HISTORY_OF_KEYS);
-	key_identity_upgrade();
+	key_identity_upgrade(version);
 }
 
 void

@@ -42,7 +42,9 @@ def timestamp(at: datetime) -> str:
 
 
 def overlaps(prefix: str, origin: str) -> bool:
-    return f"{origin}/".startswith(prefix) or prefix.startswith(f"{origin}/")
+    """The origin of a workspace of kcp is PREFIX:WORKSPACE."""
+    paths = (f"{origin}/", f"{origin.partition(':')[0]}/")
+    return any(path.startswith(prefix) or prefix.startswith(path) for path in paths)
 
 
 @dataclass(frozen=True)
