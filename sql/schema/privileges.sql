@@ -63,12 +63,15 @@ FROM (VALUES
 		store_internal.stat_get_refused, store_internal.stat_get_etcd'),
 	('monitor', '0.2', 'EXECUTE ON ROUTINE', 'store.check_members, store_internal.certificates,
 		store_internal.ask_members, store_internal.compare_members'),
+	('monitor', '0.3', 'SELECT ON', 'store.quotas'),
+	('monitor', '0.3', 'EXECUTE ON ROUTINE', 'store_internal.quotas'),
 
 	('admin', '0.1', 'EXECUTE ON ROUTINE', 'store.admit, store.compact, store.leave,
 		store.remove_member, store.promote, store.transfer_leadership, store.stat_reset,
 		store.verify'),
 	('admin', '0.2', 'EXECUTE ON ROUTINE', 'store.retain, store_internal.retain,
 		store_internal.undelete'),
+	('admin', '0.3', 'EXECUTE ON ROUTINE', 'store.set_quota, store.remove_quota'),
 
 	('peer', '0.1', 'USAGE ON SCHEMA', 'store, store_internal'),
 	('peer', '0.1', 'SELECT ON', 'store.raft_state, store.raft_resources, store.raft_events,

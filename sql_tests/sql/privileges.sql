@@ -97,6 +97,8 @@ SELECT * FROM pg_temp.attempts('{nobody, reader, writer}', ARRAY[
 	$$SELECT store.admit('ConfigMap', 'f')$$,
 	$$SELECT store.compact(1)$$,
 	$$SELECT store.retain('Pod', NULL)$$,
+	$$SELECT store.set_quota('/a/')$$,
+	$$SELECT store.remove_quota('/a/')$$,
 	$$SELECT store.leave()$$,
 	$$SELECT store.remove_member('x')$$,
 	$$SELECT store.promote('x')$$,

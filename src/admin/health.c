@@ -267,6 +267,7 @@ store_health(PG_FUNCTION_ARGS)
 	{
 		health = add_warning(health, history_health_mirrors());
 		health = add_warning(health, history_health_retention());
+		health = add_warning(health, history_health_quotas());
 	}
 	ask_raft_worker();
 	row_put_text(&row, health.status);

@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * history_health.c
- *	  Warnings of store.health() about history that is being lost.
+ *	  Warnings of store.health() about history that is being lost, and about quotas.
  *
  * Copyright (c) 2026, store contributors
  *
@@ -13,6 +13,7 @@
 #include "common/release.h"
 #include "executor/spi.h"
 #include "miscadmin.h"
+#include "storage/key_quota.h"
 #include "storage/lmgr.h"
 #include "storage/retention.h"
 #include "utils/acl.h"
@@ -116,4 +117,21 @@ history_health_retention(void)
 	return names.count == 0 ? NULL :
 		psprintf("retention is not met, because max_size is too small for kind %s"
 				 " (see store.retention)", names.text.data);
+}
+
+const char *
+history_health_quotas(void)
+{
+	Names		names = {0};
+	ListCell   *cell;
+
+	if (release_installed() < RELEASE_0_3 || !try_lock("cluster_data"))
+		return NULL;
+	foreach(cell, key_quota_read(GetActiveSnapshot()))
+	{
+		if (key_quota_is_nearly_full(lfirst(cell)))
+			add_name(&names, key_quota_name(lfirst(cell)));
+	}
+	return names.count == 0 ? NULL :
+		psprintf("quota is nearly full: %s (see store.quotas)", names.text.data);
 }

@@ -186,8 +186,10 @@ revision_at(const Bounds *bounds, TimestampTz at)
 	{
 		uint64		probe = revision | bit;
 
+		/* A large deletion has the time of its request, which precedes the events before it. */
 		if (probe <= bounds->start.floor ||
-			(probe <= newest && retention_event_time(GetActiveSnapshot(), probe, 0) <= at))
+			(probe <= newest && retention_event_time(GetActiveSnapshot(), probe, 0) <= at &&
+			 retention_time_before(GetActiveSnapshot(), probe, bounds->start.floor) <= at))
 			revision = probe;
 	}
 	return (int64) revision;

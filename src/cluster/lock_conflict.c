@@ -35,6 +35,7 @@
 #include "storage/proc.h"
 #include "storage/procarray.h"
 #include "utils/lsyscache.h"
+#include "utils/memutils.h"
 #include "utils/wait_event.h"
 
 /* Shorter waits are not worth a word. */
@@ -54,7 +55,8 @@ static const struct
 }			workers[] = {
 	{WORKER_RAFT, "raft worker"},
 	{WORKER_APPLY, "apply worker"},
-	{WORKER_COPY, "copy worker"}
+	{WORKER_COPY, "copy worker"},
+	{WORKER_DELETION, "deletion worker"}
 };
 
 /* The sessions whose statement was canceled last. */
@@ -204,6 +206,29 @@ find_blockers(const LockData *locks, int waiter, List *pids)
  * What follows
  * ------------------------------------------------------------------------
  */
+
+bool
+lock_conflict_is_awaited(void)
+{
+	MemoryContext context = AllocSetContextCreate(CurrentMemoryContext, "store locks",
+												  ALLOCSET_DEFAULT_SIZES);
+	MemoryContext caller = MemoryContextSwitchTo(context);
+	const LockData *locks = GetLockStatusData();
+	bool		found = false;
+
+	for (int i = 0; i < locks->nelements && !found; i++)
+	{
+		const LockInstanceData *lock = &locks->locks[i];
+
+		/* CREATE INDEX CONCURRENTLY waits for virtual transactions, and holds nobody up. */
+		found = lock->waitLockMode != NoLock &&
+			lock->locktag.locktag_type != LOCKTAG_VIRTUALTRANSACTION &&
+			list_member_int(find_blockers(locks, lock->pid, NIL), MyProcPid);
+	}
+	MemoryContextSwitchTo(caller);
+	MemoryContextDelete(context);
+	return found;
+}
 
 void
 lock_conflict_spare_me(void)

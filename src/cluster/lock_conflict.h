@@ -32,6 +32,9 @@ extern void lock_conflict_stop_users(Oid table);
 /* Cancel a session's statement, and at the next call end it, unless it works for the store. */
 extern void lock_conflict_stop(int pid, EndReason reason);
 
+/* Tell whether another process waits for a lock that this one holds. */
+extern bool lock_conflict_is_awaited(void);
+
 /* Let this transaction block the workers, except while it waits for a lock or its client. */
 extern void lock_conflict_spare_me(void);
 

@@ -91,6 +91,8 @@ typedef struct Call
 
 	/* what works on it */
 	Query	   *query;			/* a query under way, or NULL */
+	QueryDone	done;			/* gets the answer of service_ask() */
+	struct Postponed *postponed;	/* instead of a query, or NULL */
 	struct Login *login;		/* a password is being checked, or NULL */
 	struct LockWait *lock;
 	struct Renewal *renewals;

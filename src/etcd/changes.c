@@ -15,7 +15,8 @@
  * been authorized again (watch_access.c).
  *
  * A very large revision arrives in parts, which are not kept.  They count as one batch: the
- * position stays, and the watchers concerned collect their events until the last part.
+ * position stays, and the watchers concerned collect their events until the last part.  Of a
+ * large deletion only the span of its keys arrives, and the watchers concerned fall behind.
  *
  *-------------------------------------------------------------------------
  */
@@ -133,17 +134,33 @@ keep_batch(PGresult *result, int64_t until)
 		drop_oldest();
 }
 
-/* Find the key of a change. */
 static bool
-change_key(const PGresult *result, int row, ProtobufField *key)
+is_large_deletion(const PGresult *result)
 {
-	ProtobufReader reader = protobuf_reader(PQgetvalue(result, row, CHANGE_KV),
-											(size_t) PQgetlength(result, row, CHANGE_KV));
+	return PQntuples(result) == 2 && PQgetisnull(result, 0, CHANGE_DELETED);
+}
 
-	while (protobuf_next(&reader, key))
-		if (key->number == 1 && key->type == PROTOBUF_BYTES)
-			return true;
-	return false;
+static ProtobufField
+key_in(const PGresult *result, int row, int column)
+{
+	ProtobufReader reader = protobuf_reader(PQgetvalue(result, row, column),
+											(size_t) PQgetlength(result, row, column));
+	ProtobufField key;
+
+	while (protobuf_next(&reader, &key))
+		if (key.number == PB_KV_KEY && key.type == PROTOBUF_BYTES)
+			return key;
+	return (ProtobufField) {0};
+}
+
+/* Return the key of a change, or the keys of a large deletion. */
+static KeySpan
+change_keys(const PGresult *result, int row)
+{
+	ProtobufField first = key_in(result, row, CHANGE_KV);
+	ProtobufField last = is_large_deletion(result) ? key_in(result, row, CHANGE_PREV_KV) : first;
+
+	return (KeySpan) {first.data, first.length, last.data, last.length};
 }
 
 /* Return the revision that the last row says the answer is complete up to. */
@@ -210,13 +227,11 @@ send_or_hold(Watcher *watcher, const PGresult *result)
 /* ------------------------------------------------- watchers that are behind */
 
 static bool
-has_key(const Watcher *watcher, const ProtobufField *key)
+concerns(const Watcher *watcher, const PGresult *result, int row)
 {
-	const RangeNode *range = &watcher->range;
+	KeySpan		keys = change_keys(result, row);
 
-	return key_compare(range->key, range->key_length, key->data, key->length) <= 0 &&
-		(range->end == NULL ||
-		 key_compare(range->end, range->end_length, key->data, key->length) > 0);
+	return range_meets(&watcher->range, &keys);
 }
 
 /* Give a watcher what a result has for it, as far as it is authorized. */
@@ -224,7 +239,6 @@ static void
 read_changes(Watcher *watcher, const PGresult *result, int64_t until)
 {
 	int64_t		limit = access_limit(watcher);
-	ProtobufField key;
 
 	if (limit <= watcher->position)
 		return;
@@ -233,7 +247,7 @@ read_changes(Watcher *watcher, const PGresult *result, int64_t until)
 		int64_t		revision = result_bigint(result, row, CHANGE_REVISION);
 
 		if (revision > watcher->position && revision >= watcher->start && revision <= limit &&
-			change_key(result, row, &key) && has_key(watcher, &key))
+			concerns(watcher, result, row))
 			watcher_add(watcher, result, row);
 	}
 	if (limit <= until)
@@ -365,6 +379,11 @@ changes_resume(Watcher *watcher)
 			continue;
 		if (must_wait(watcher, batch->until))
 			return;
+		if (is_large_deletion(batch->result) && concerns(watcher, batch->result, 0))
+		{
+			read_history(watcher);
+			return;
+		}
 		read_changes(watcher, batch->result, batch->until);
 	}
 	become_level(watcher);
@@ -440,7 +459,8 @@ on_match(RangeNode *node, void *context)
 	if (watcher->batch != batch_number)
 	{
 		watcher->batch = batch_number;
-		watcher->is_skipping = must_wait(watcher, INT64_MAX);
+		watcher->is_skipping = must_wait(watcher, INT64_MAX) ||
+			(is_large_deletion(change->result) && watcher->stream != NULL);
 		if (n_touched == touched_capacity)
 		{
 			Buffer		grown = {(uint8_t *) touched, n_touched * sizeof(Watcher *),
@@ -452,7 +472,11 @@ on_match(RangeNode *node, void *context)
 		}
 		touched[n_touched++] = watcher;
 	}
-	if (!watcher->is_skipping)
+
+	/* A wait for a lock needs no events, and looks again. */
+	if (is_large_deletion(change->result))
+		watcher->has_changed = watcher->stream == NULL;
+	else if (!watcher->is_skipping)
 		watcher_add(watcher, change->result, change->row);
 }
 
@@ -470,10 +494,9 @@ distribute(const PGresult *result, int64_t until)
 	for (int row = 0; row < PQntuples(result) - 1; row++)
 	{
 		Change		change = {result, row, result_bigint(result, row, CHANGE_REVISION)};
-		ProtobufField key;
+		KeySpan		keys = change_keys(result, row);
 
-		if (change_key(result, row, &key))
-			range_find(level_watchers, key.data, key.length, on_match, &change);
+		range_find(level_watchers, &keys, on_match, &change);
 	}
 	for (size_t i = 0; i < n_touched; i++)
 	{

@@ -122,19 +122,28 @@ range_remove(RangeNode **root, RangeNode *node)
 	update_last(*root);
 }
 
-void
-range_find(RangeNode *root, const uint8_t *key, size_t length,
-		   void (*found) (RangeNode *node, void *context), void *context)
+bool
+range_meets(const RangeNode *range, const KeySpan *span)
 {
-	/* nothing below ends behind the key */
+	return key_compare(range->key, range->key_length, span->last, span->last_length) <= 0 &&
+		(range->end == NULL ||
+		 key_compare(range->end, range->end_length, span->first, span->first_length) > 0);
+}
+
+void
+range_find(RangeNode *root, const KeySpan *span, void (*found) (RangeNode *node, void *context),
+		   void *context)
+{
+	/* nothing below ends behind the first key */
 	if (root == NULL ||
 		(root->last->end != NULL &&
-		 key_compare(root->last->end, root->last->end_length, key, length) <= 0))
+		 key_compare(root->last->end, root->last->end_length,
+					 span->first, span->first_length) <= 0))
 		return;
-	range_find(root->left, key, length, found, context);
-	if (key_compare(root->key, root->key_length, key, length) > 0)
+	range_find(root->left, span, found, context);
+	if (key_compare(root->key, root->key_length, span->last, span->last_length) > 0)
 		return;
-	if (root->end == NULL || key_compare(root->end, root->end_length, key, length) > 0)
+	if (range_meets(root, span))
 		found(root, context);
-	range_find(root->right, key, length, found, context);
+	range_find(root->right, span, found, context);
 }

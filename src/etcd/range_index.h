@@ -12,6 +12,7 @@
 #ifndef STORE_ETCD_RANGE_INDEX_H
 #define STORE_ETCD_RANGE_INDEX_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -33,8 +34,20 @@ typedef struct RangeNode
 extern void range_insert(RangeNode **root, RangeNode *node);
 extern void range_remove(RangeNode **root, RangeNode *node);
 
-/* Call found() for each range that has the key.  It must not change the index. */
-extern void range_find(RangeNode *root, const uint8_t *key, size_t length,
+/* The keys from one to another, both included. */
+typedef struct KeySpan
+{
+	const uint8_t *first;
+	size_t		first_length;
+	const uint8_t *last;
+	size_t		last_length;
+} KeySpan;
+
+/* Say whether a range has any of these keys. */
+extern bool range_meets(const RangeNode *range, const KeySpan *span);
+
+/* Call found() for each range that does.  It must not change the index. */
+extern void range_find(RangeNode *root, const KeySpan *span,
 					   void (*found) (RangeNode *node, void *context), void *context);
 
 /* Compare keys as etcd does: by bytes, the shorter one first. */

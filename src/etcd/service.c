@@ -19,6 +19,7 @@
 #include "etcd/lock.h"
 #include "etcd/login.h"
 #include "etcd/loop.h"
+#include "etcd/postponed.h"
 #include "etcd/probe.h"
 #include "etcd/snapshot.h"
 #include "etcd/token_use.h"
@@ -157,6 +158,7 @@ void
 service_init(const char *conninfo, int n_sessions)
 {
 	keep_alive_init(conninfo);
+	postponed_init();
 	loop_every(PUBLISH_INTERVAL_MS, publish_urls);
 	pool = session_pool(conninfo, n_sessions + EXTRA_SESSIONS);
 }
@@ -246,6 +248,17 @@ on_answer(void *context, PGresult *result)
 	call_end(call, ETCD_OK, NULL);
 }
 
+static void
+on_result(void *context, PGresult *result)
+{
+	Call	   *call = context;
+
+	if (status_of(result) == ETCD_MARKER_LATER)
+		postponed_add(call, result);
+	else
+		call->done(call, result);
+}
+
 void
 service_ask(Call *call, const char *role, const char *method, const void *request, size_t length,
 			QueryDone done)
@@ -265,8 +278,9 @@ service_ask_in(Sharing sharing, Call *call, const char *role, const char *method
 	}
 	if (call->method->streaming == STREAMS_BOTH)
 		call->deadline = loop_now() + REQUEST_TIMEOUT_MS;
+	call->done = done == NULL ? on_answer : done;
 	call->query = session_call(pool, sharing, role, method, request, length, call->deadline,
-							   done == NULL ? on_answer : done, call);
+							   on_result, call);
 }
 
 Query *
@@ -315,6 +329,7 @@ service_close(Call *call)
 		query_forget(call->query);
 		call->query = NULL;
 	}
+	postponed_forget(call);
 	keep_alive_close(call);
 	snapshot_forget(call);
 	if (call->login != NULL)

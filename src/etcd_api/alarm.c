@@ -51,9 +51,6 @@ typedef struct Alarm
 	int64		type;
 } Alarm;
 
-static const EtcdError no_space = {
-	ETCD_RESOURCE_EXHAUSTED, "etcdserver: mvcc: database space exceeded"
-};
 static const EtcdError corrupt = {ETCD_DATA_LOSS, "etcdserver: corrupt cluster"};
 static const EtcdError invalid = {
 	ETCD_INVALID_ARGUMENT, "etcdserver: unknown alarm action or type"
@@ -156,7 +153,7 @@ etcd_check_alarms(EtcdCall *call, bool needs_space)
 	if (needs_space && lacks_space())
 	{
 		request_count_refusal(COMMAND_KEYS, ERRCODE_DISK_FULL);
-		return &no_space;
+		return &ETCD_NO_SPACE;
 	}
 
 	/* Raised alarms concern keys and leases only. */
@@ -173,7 +170,7 @@ etcd_check_alarms(EtcdCall *call, bool needs_space)
 		if (((Alarm *) lfirst(lc))->type == ALARM_CORRUPT)
 			return &corrupt;
 		if (needs_space)
-			error = &no_space;
+			error = &ETCD_NO_SPACE;
 	}
 	return error;
 }

@@ -278,18 +278,18 @@ perform_and_submit(EtcdCall *calls, int n, EtcdView *view, bool is_alone)
 }
 
 /*
- * Carry out calls.  One alone needs no subtransaction: its ERROR is the statement's.
+ * Carry out calls once.  One alone needs no subtransaction: its ERROR is the statement's.
  *
  * Writes that the state machine refused because users or roles had changed are repeated.  They are
  * then authorized after a barrier and carry no generation, so further changes cannot starve them.
  */
 static void
-carry_out(EtcdCall *calls, int n, EtcdView *view)
+attempt(EtcdCall *calls, int n, EtcdView *view, bool is_alone)
 {
 	EtcdCall   *stale = NULL;
 	int			n_stale = 0;
 
-	perform_and_submit(calls, n, view, n == 1);
+	perform_and_submit(calls, n, view, is_alone);
 	for (int i = 0; i < n; i++)
 	{
 		if (!calls[i].is_stale)
@@ -300,11 +300,27 @@ carry_out(EtcdCall *calls, int n, EtcdView *view)
 	}
 	if (n_stale == 0)
 		return;
-	perform_and_submit(stale, n_stale, view, n == 1);
+	perform_and_submit(stale, n_stale, view, is_alone);
 	for (int i = 0; i < n; i++)
 	{
 		if (calls[i].is_stale)
-			calls[i].answer = (stale++)->answer;
+			calls[i] = *stale++;
+	}
+}
+
+/* Carry out calls, and repeat those that had to wait for a large deletion. */
+static void
+carry_out(EtcdCall *calls, int n, EtcdView *view)
+{
+	attempt(calls, n, view, n == 1);
+	for (int i = 0; i < n; i++)
+	{
+		while (calls[i].awaited_index != 0 && etcd_postpone(&calls[i]))
+		{
+			calls[i].awaited_index = 0;
+			*view = (EtcdView) {0};
+			attempt(&calls[i], 1, view, n == 1);
+		}
 	}
 }
 
@@ -315,7 +331,8 @@ next_row(Rows *rows)
 	EtcdCall   *call = &rows->calls[rows->n_done];
 	bytea	   *answer = (bytea *) DatumGetPointer(call->answer);
 	Size		left = VARSIZE(answer) - VARHDRSZ - 1 - rows->sent;
-	Size		length = left < 2 * KEY_PART_BYTES ? left : KEY_PART_BYTES;
+	Size		length = left < 2 * KEY_PART_BYTES || VARDATA(answer)[0] != ETCD_OK ?
+		left : KEY_PART_BYTES;
 	Size		behind = left - length + call->rest.length;
 	bytea	   *row = answer;
 

@@ -13,6 +13,7 @@
 #include "access/htup_details.h"
 #include "api/write.h"
 #include "catalog/pg_class.h"
+#include "ipc/deletion_status.h"
 #include "ipc/node_status.h"
 #include "miscadmin.h"
 #include "storage/table_writer.h"
@@ -209,33 +210,53 @@ call_write(EtcdCall *call, KeyMethod method, Bytes request)
 const EtcdError *
 call_write_record(EtcdCall *call, const char *section, Bytes name, Bytes value, Bytes response)
 {
-	StringInfoData request;
+	return call_write(call, KEY_RECORD, key_request_of_record(section, name, value, response));
+}
 
-	initStringInfo(&request);
-	response_bytes(&request, PB_RECORD_SECTION, bytes_from_string(section));
-	response_bytes(&request, PB_RECORD_NAME, name);
-	response_bytes(&request, PB_RECORD_VALUE, value);
-	response_bytes(&request, PB_RECORD_RESPONSE, response);
-	return call_write(call, KEY_RECORD, (Bytes) {request.data, request.len});
+/* Take an answer apart.  The message of the error is NULL if there is none. */
+static Bytes
+read_answer(Bytes answer, EtcdError *error, int64 *revision)
+{
+	const char *data = answer.data + VARHDRSZ;
+	Bytes		message;
+
+	if (answer.data == NULL || answer.length < VARHDRSZ + KEY_ANSWER_MESSAGE)
+		elog(ERROR, "answer of the apply worker is too short");
+
+	memcpy(revision, data + KEY_ANSWER_REVISION, sizeof(*revision));
+	message.data = data + KEY_ANSWER_MESSAGE;
+	message.length = answer.length - VARHDRSZ - KEY_ANSWER_MESSAGE;
+	error->code = (EtcdCode) data[KEY_ANSWER_CODE];
+	error->message = error->code == ETCD_OK ? NULL : pnstrdup(message.data, message.length);
+	return message;
+}
+
+void
+etcd_take_answer(EtcdCall *call, Bytes answer)
+{
+	EtcdError	error;
+	int64		revision;
+	Bytes		message = read_answer(answer, &error, &revision);
+
+	call->answer = etcd_make_answer(error.code == ETCD_OK ? NULL : &error, revision, message);
 }
 
 void
 etcd_finish_write(EtcdCall *call, const Answer *answer)
 {
+	Bytes		bytes = {answer->data, answer->length};
 	EtcdError	error;
-	Bytes		message;
 	int64		revision;
-	const char *data;
+	Bytes		message = read_answer(bytes, &error, &revision);
+	int64		scheduled[PB_SCHEDULED_INDEX];
 
-	if (answer->data == NULL || answer->length < VARHDRSZ + KEY_ANSWER_MESSAGE)
-		elog(ERROR, "answer of the apply worker is too short");
-
-	data = answer->data + VARHDRSZ;
-	memcpy(&revision, data + KEY_ANSWER_REVISION, sizeof(revision));
-	message.data = data + KEY_ANSWER_MESSAGE;
-	message.length = answer->length - VARHDRSZ - KEY_ANSWER_MESSAGE;
-	error.code = (EtcdCode) data[KEY_ANSWER_CODE];
-	error.message = error.code == ETCD_OK ? NULL : pnstrdup(message.data, message.length);
 	call->is_stale = error.code != ETCD_OK && strcmp(error.message, ETCD_AUTH_CHANGED.message) == 0;
-	call->answer = etcd_make_answer(error.code == ETCD_OK ? NULL : &error, revision, message);
+	call->is_scheduled = call->is_scheduled && error.code == ETCD_OK;
+	if (call->is_scheduled && etcd_decode_numbers(message, scheduled, lengthof(scheduled)) == NULL)
+		call->awaited_index = (uint64) scheduled[PB_SCHEDULED_INDEX - 1];
+
+	/* If that deletion is over by now, any applied index will do. */
+	if (error.code != ETCD_OK && strcmp(error.message, ETCD_FROZEN.message) == 0)
+		call->awaited_index = Max(deletion_status().index, answer->index);
+	etcd_take_answer(call, bytes);
 }

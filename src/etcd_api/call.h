@@ -79,6 +79,8 @@ typedef struct EtcdCall
 	EtcdView   *view;
 	StringInfoData command;		/* that it comes to, as the raft worker takes it */
 	KeyMethod	key_method;		/* of that command */
+	bool		is_scheduled;	/* that command is a KEY_SCHEDULE of it */
+	uint64		awaited_index;	/* of the large deletion that it must wait for; 0: none */
 	bool		may_take_long;	/* though its command is short */
 	Datum		answer;			/* bytea; 0: there is none before the command is applied */
 	struct LeaseQuery *lease;	/* if set, etcd_lease_finish() makes the answer */
@@ -125,8 +127,11 @@ extern const EtcdError *call_write_record(EtcdCall *call, const char *section, B
  */
 extern Datum etcd_call(EtcdCall *call);
 
-/* Make the answer of what the apply worker says, and set is_stale. */
+/* Make the answer of what the apply worker says, and set is_stale and awaited_index. */
 extern void etcd_finish_write(EtcdCall *call, const Answer *answer);
+
+/* Only make the answer. */
+extern void etcd_take_answer(EtcdCall *call, Bytes answer);
 
 /* Return the revision of the newest change applied here; at least 1. */
 extern int64 etcd_revision(void);

@@ -75,7 +75,7 @@ etcd_txn(EtcdCall *call, StringInfo buf)
 	if (!etcd_is_too_large(call->request) && has_become_read(call->view, txn))
 		return call_read(call, KEY_TXN, false);
 	call->may_take_long = txn_may_take_long(txn);
-	return call_write(call, KEY_TXN, call->request);
+	return call_delete(call, KEY_TXN);
 }
 
 const EtcdError *
@@ -89,7 +89,7 @@ const EtcdError *
 etcd_delete_range(EtcdCall *call, StringInfo buf)
 {
 	call->may_take_long = call->decoded.delete.range.end.length > 0;
-	return call_write(call, KEY_DELETE_RANGE, call->request);
+	return call_delete(call, KEY_DELETE_RANGE);
 }
 
 const EtcdError *

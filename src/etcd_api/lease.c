@@ -76,13 +76,14 @@ etcd_lease_grant(EtcdCall *call, StringInfo buf)
 	return call_write(call, KEY_LEASE_GRANT, (Bytes) {buf->data, buf->len});
 }
 
-/* A lease with fewer keys is revoked together with others. */
+/* A lease with fewer keys, and fewer bytes, is revoked together with others. */
 #define FEW_KEYS	100
+#define KEY_BYTES	16384		/* count as one more */
 
 static bool
 count_down(void *arg, const KeyValue *kv)
 {
-	return --*(int *) arg > 0;
+	return (*(int *) arg -= 1 + (int) (kv->value_size / KEY_BYTES)) > 0;
 }
 
 const EtcdError *
@@ -92,8 +93,8 @@ etcd_lease_revoke(EtcdCall *call, StringInfo buf)
 
 	key_store_scan_lease(etcd_open_view(call->view, false), call->decoded.numbers[0], count_down,
 						 &n_left);
-	call->may_take_long = n_left == 0;
-	return call_write(call, KEY_LEASE_REVOKE, call->request);
+	call->may_take_long = n_left <= 0;
+	return call_delete(call, KEY_LEASE_REVOKE);
 }
 
 /*

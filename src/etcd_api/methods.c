@@ -219,6 +219,7 @@ static const EtcdMethod methods[] = {
 	{"Endpoint/Metrics", NULL, authorize_reader, etcd_metrics},
 	{"Endpoint/Login", decode_auth, authorize_login, etcd_login, NULL, EXEMPT_NOBODY},
 	{"Endpoint/RenewTokens", NULL, authorize_renew_tokens, etcd_renew_tokens},
+	{ETCD_OUTCOME_METHOD, decode_numbers, authorize_read_all, etcd_deletion_outcome},
 	{"Endpoint/Reauthorize", NULL, authorize_reader, etcd_reauthorize, .confirm = CONFIRM_NEVER},
 
 	/* For store.import(). */
@@ -334,6 +335,7 @@ execute(const EtcdMethod *method, EtcdCall *call)
 	call->auth_op = method->auth_op;
 	call->answer = (Datum) 0;
 	call->command.len = 0;
+	call->is_scheduled = false;
 	initStringInfo(&buf);
 	owner_enter(&scope);
 	error = method->execute ? method->execute(call, &buf) : NULL;

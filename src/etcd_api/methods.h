@@ -24,6 +24,15 @@ extern EtcdExecute etcd_compact;
 /* Replace a part of a long Range response with the next part. */
 extern void etcd_continue(EtcdCall *call);
 
+/* postponed.c */
+extern EtcdExecute etcd_deletion_outcome;
+
+/* Do as call_write() with a request that may delete many keys, if call->may_take_long. */
+extern const EtcdError *call_delete(EtcdCall *call, KeyMethod method);
+
+/* Deal with a call that has an awaited_index.  Returns true if it is to be carried out again. */
+extern bool etcd_postpone(EtcdCall *call);
+
 /* lease.c */
 extern EtcdExecute etcd_lease_grant;
 extern EtcdExecute etcd_lease_revoke;

@@ -14,6 +14,8 @@
 #include "etcd_api/serving.h"
 #include "ipc/endpoint_status.h"
 #include "ipc/node_status.h"
+#include "storage/key_quota.h"
+#include "utils/snapmgr.h"
 
 const EtcdError *
 etcd_report(EtcdCall *call, StringInfo buf)
@@ -132,6 +134,40 @@ append_quota(StringInfo text)
 					  etcd_database_size() + n_free - Min(n_free, reserve));
 }
 
+static void
+append_prefix_gauge(StringInfo text, List *quotas, const char *name, Size offset)
+{
+	ListCell   *lc;
+
+	appendStringInfo(text, "# TYPE %s gauge\n", name);
+	foreach(lc, quotas)
+	{
+		const KeyQuota *quota = lfirst(lc);
+		int64		value = *(const int64 *) ((const char *) quota + offset);
+
+		if (value == NO_LIMIT || !quota->is_counted)
+			continue;
+		appendStringInfo(text, "%s{prefix=\"", name);
+		for (const char *c = key_quota_name(quota); *c != '\0'; c++)
+			appendStringInfo(text, *c == '\\' || *c == '"' ? "\\%c" : "%c", *c);
+		appendStringInfo(text, "\"} " INT64_FORMAT "\n", value);
+	}
+}
+
+/* Append what store.quotas shows.  etcd has no names for this. */
+static void
+append_prefixes(StringInfo text)
+{
+	List	   *quotas = key_quota_read(GetActiveSnapshot());
+
+	if (quotas == NIL)
+		return;
+	append_prefix_gauge(text, quotas, "store_quota_keys", offsetof(KeyQuota, used.keys));
+	append_prefix_gauge(text, quotas, "store_quota_max_keys", offsetof(KeyQuota, limit.keys));
+	append_prefix_gauge(text, quotas, "store_quota_bytes", offsetof(KeyQuota, used.bytes));
+	append_prefix_gauge(text, quotas, "store_quota_max_bytes", offsetof(KeyQuota, limit.bytes));
+}
+
 const EtcdError *
 etcd_metrics(EtcdCall *call, StringInfo buf)
 {
@@ -161,6 +197,7 @@ etcd_metrics(EtcdCall *call, StringInfo buf)
 					 stats.latency[STAT_TIME_APPLY], stats.counters[STAT_APPLY_TIME]);
 	append_quota(&text);
 	append_peers(&text, node);
+	append_prefixes(&text);
 	response_bytes(buf, PB_METRICS_TEXT, (Bytes) {text.data, text.len});
 	return NULL;
 }

@@ -12,7 +12,8 @@
  * has discarded, if its range provably did not change there.
  *
  * One revision can have a million events.  A caller that passes a negative max_bytes gets such
- * a revision in parts; see ETCD_CHANGES_FROM().
+ * a revision in parts; see ETCD_CHANGES_FROM().  The change feed does not get a large deletion
+ * at all, but only the span of its keys, so that the watchers of other keys are not held up.
  *
  * Copyright (c) 2026, store contributors
  *
@@ -41,6 +42,7 @@
 #include "storage/key_history.h"
 #include "storage/key_request.h"
 #include "storage/key_tombstones.h"
+#include "storage/large_deletion.h"
 #include "storage/lmgr.h"
 #include "storage/segment_ring.h"
 #include "storage/table_writer.h"
@@ -261,13 +263,13 @@ ends_before(ChangesRequest *request, const Datum *row, int64 size, int64 *last)
 }
 
 /*
- * Return the changes after a revision, as the active snapshot sees them; with an array, only
- * those at its revisions.  False if the limit came first; *last is the revision up to which
- * they are complete then.
+ * Return the changes after a revision and up to another, as the active snapshot sees them; with
+ * an array, only those at its revisions.  False if the limit came first; *last is the revision
+ * up to which they are complete then.
  */
 static bool
-return_changes(ChangesRequest *request, int64 after, ArrayType *chosen, ReturnSetInfo *result,
-			   int64 *last)
+return_changes(ChangesRequest *request, int64 after, int64 upto, ArrayType *chosen,
+			   ReturnSetInfo *result, int64 *last)
 {
 	Datum		args[] = {
 		Int64GetDatum(after + 1), request->key, request->end, Int32GetDatum(request->ordinal),
@@ -280,6 +282,7 @@ return_changes(ChangesRequest *request, int64 after, ArrayType *chosen, ReturnSe
 													  ALLOCSET_DEFAULT_SIZES);
 	int64		size = 0;
 	bool		is_complete = true;
+	bool		at_end = false;
 	Portal		portal;
 
 	portal = SPI_cursor_open(NULL, prepare_query(find_segment(after), chosen != NULL), args, nulls,
@@ -294,8 +297,9 @@ return_changes(ChangesRequest *request, int64 after, ArrayType *chosen, ReturnSe
 			MemoryContext caller;
 
 			heap_deform_tuple(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, row, isnull);
-			is_complete = !ends_before(request, row, size, last);
-			if (!is_complete)
+			at_end = DatumGetInt64(row[CHANGE_REVISION]) > upto;
+			is_complete = at_end || !ends_before(request, row, size, last);
+			if (at_end || !is_complete)
 				break;
 			*last = DatumGetInt64(row[CHANGE_REVISION]);
 			caller = MemoryContextSwitchTo(row_context);
@@ -304,7 +308,7 @@ return_changes(ChangesRequest *request, int64 after, ArrayType *chosen, ReturnSe
 			MemoryContextReset(row_context);
 		}
 		SPI_freetuptable(SPI_tuptable);
-	} while (SPI_processed == FETCH_ROWS && is_complete);
+	} while (SPI_processed == FETCH_ROWS && is_complete && !at_end);
 	SPI_cursor_close(portal);
 	return is_complete;
 }
@@ -341,10 +345,33 @@ return_history(ChangesRequest *request, int64 after, int64 upto, ReturnSetInfo *
 								 TYPALIGN_DOUBLE);
 	}
 	level = api_open_queries();
-	if (return_changes(request, after, chosen, result, &last))
+	if (return_changes(request, after, upto, chosen, result, &last))
 		last = upto;
 	api_close_queries(level);
 	return last;
+}
+
+/* Do the same for the change feed, which gets a large deletion as a result of its own. */
+static int64
+return_feed(ChangesRequest *request, int64 after, int64 upto, ReturnSetInfo *result)
+{
+	LargeDeletion deletion = {.index = after};
+	Datum		values[4] = {0};
+	bool		isnull[] = {false, true, false, false};
+
+	do
+	{
+		if (!large_deletion_after(GetActiveSnapshot(), deletion.index, &deletion))
+			return return_history(request, after, upto, result);
+	} while (deletion.first_key.length == 0);
+
+	if (deletion.index > after + 1)
+		return return_history(request, after, deletion.index - 1, result);
+	values[0] = Int64GetDatum(deletion.index);
+	values[2] = encode_key(&(KeyValue) {deletion.first_key, {"", 0}});
+	values[3] = encode_key(&(KeyValue) {deletion.last_key, {"", 0}});
+	tuplestore_putvalues(result->setResult, result->setDesc, values, isnull);
+	return deletion.index;
 }
 
 /* Refuse a watcher.  The detail is the revision at which it may start again. */
@@ -518,7 +545,8 @@ read_changes(ChangesRequest *request, ReturnSetInfo *result)
 	last = find_start(request, &position, result);
 	request->floor = request->is_feed ? 0 : (int64) position.key_floor;
 	if ((int64) position.key_revision > last)
-		last = return_history(request, last, (int64) position.key_revision, result);
+		last = (request->is_feed && request->in_parts ? return_feed : return_history)
+			(request, last, (int64) position.key_revision, result);
 	PopActiveSnapshot();
 	statement_leave(&scope);
 	return last;

@@ -77,6 +77,7 @@ status_reset_progress(void)
 	pg_atomic_write_u64(&progress->applied_index, 0);
 	pg_atomic_write_u64(&progress->applied_term, 0);
 	pg_atomic_write_u64(&progress->last_event, 0);
+	pg_atomic_write_u64(&progress->deletion, 0);
 	pg_atomic_write_u64(&progress->floor, 0);
 	pg_atomic_write_u64(&progress->resume_floor, 0);
 	pg_atomic_write_u64(&progress->history_gone, 0);

@@ -32,6 +32,7 @@ typedef enum WorkerKind
 	WORKER_ETCD,
 	WORKER_CLUSTER,
 	WORKER_FLUSH,
+	WORKER_DELETION,
 	N_WORKERS
 } WorkerKind;
 
@@ -196,6 +197,9 @@ typedef struct SharedProgress
 	pg_atomic_uint64 applied_term;	/* of that entry */
 	pg_atomic_uint64 last_event;	/* newest index with an event */
 
+	/* see deletion_status.h */
+	pg_atomic_uint64 deletion;
+
 	/*
 	 * Up to where what is registered for kinds (admission.h) may have changed last, 0 if nothing
 	 * ever was; apply worker.  Sessions that know it from before look again.
@@ -259,7 +263,7 @@ typedef struct SharedProgress
 	 * index into which it inserts, and the next entry to apply when something
 	 * last failed that may succeed the second time (user_code.h).
 	 */
-	pg_atomic_uint32 busy_index;
+	pg_atomic_uint32 busy_index[2];
 	pg_atomic_uint64 user_code_failed_at;
 
 	/* Is it certain that no key is an object of an API server?  Apply worker. */

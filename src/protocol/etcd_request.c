@@ -35,6 +35,8 @@ ERROR_TEXT(ETCD_NO_USER, ETCD_INVALID_ARGUMENT, "user name is empty");
 ERROR_TEXT(ETCD_INVALID_TOKEN, ETCD_UNAUTHENTICATED, "invalid auth token");
 ERROR_TEXT(ETCD_DENIED, ETCD_PERMISSION_DENIED, "permission denied");
 ERROR_TEXT(ETCD_AUTH_CHANGED, ETCD_INVALID_ARGUMENT, "revision of auth store is old");
+ERROR_TEXT(ETCD_FROZEN, ETCD_UNAVAILABLE, "a large deletion is pending");
+ERROR_TEXT(ETCD_NO_SPACE, ETCD_RESOURCE_EXHAUSTED, "mvcc: database space exceeded");
 ERROR_TEXT(ETCD_KEY_TOO_LONG, ETCD_INVALID_ARGUMENT, "key is longer than 2048 bytes");
 ERROR_TEXT(ETCD_ANSWER_TOO_LARGE, ETCD_UNKNOWN,
 		   "the response is too large; what was to be written was written");

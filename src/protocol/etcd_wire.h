@@ -56,10 +56,17 @@ typedef enum EtcdCode
  * ETCD_MARKER_ERROR precedes the SQLSTATE and message of a PostgreSQL error.
  * ETCD_MARKER_PART starts every part of a long response.  The next four bytes give the total
  * size of the remaining parts, in network byte order.
+ * ETCD_MARKER_LATER is only sent to store-etcd.  It precedes an index, as eight such bytes, a
+ * method, a NUL and a request.  That request gets the answer, once the index is applied.
  */
 #define ETCD_MARKER_ERROR	255
 #define ETCD_MARKER_PART	253
 #define ETCD_PART_HEAD		5
+#define ETCD_MARKER_LATER	252
+#define ETCD_LATER_HEAD		9
+
+/* Returns the answer to the large deletion at the index in field 1. */
+#define ETCD_OUTCOME_METHOD	"Endpoint/Outcome"
 
 /* A role argument with one of these prefixes carries credentials instead of a role name. */
 #define ETCD_TOKEN_PREFIX			"token:"
@@ -100,6 +107,9 @@ typedef enum EtcdCode
  * With such a max_bytes, the last row also has an access stamp in "prev_kv": 8 bytes, taken after
  * the events were read.  If two stamps are equal, no client lost a permission between them.
  * Stamps of different sessions always differ.  Release 0.2 sends none.
+ *
+ * A call for all keys with a timeout gets a large deletion as one row, in a result of its own:
+ * "deleted" is null, and "kv" and "prev_kv" have the lowest and the highest key.
  *
  * Endpoint/Reauthorize takes ranges, each as an optional PB_RANGE_END and then a PB_RANGE_KEY.  It
  * returns a PB_REAUTHORIZE_DENIED with the position, from 1, of each that the client cannot read.

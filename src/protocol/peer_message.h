@@ -55,6 +55,7 @@ typedef enum MessageKind
 #define MESSAGE_DISK_LOW	1	/* the sender is short of space */
 #define MESSAGE_DISK_CLOSED 2	/* as the leader: no member may write */
 #define MESSAGE_AWAITED		4	/* sessions of the sender wait for what is new */
+#define MESSAGE_PREPARING	8	/* it is preparing a large deletion; see log_padding.h */
 
 /*
  * Whose words these are: of which cluster, of which incarnation of the sender,

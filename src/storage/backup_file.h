@@ -20,6 +20,9 @@
  * release 0.2 can restore.  For that reason the cluster ID is not in the header, but in a last
  * record of store.cluster_data, of a section that 0.2 loads and drops.  Its own files have none.
  *
+ * Format 3 is format 1 for the keys of one prefix and their leases.  The prefix follows the
+ * header, as a column.  Only storectl writes and reads it.
+ *
  *-------------------------------------------------------------------------
  */
 #ifndef STORE_BACKUP_FILE_H

@@ -97,6 +97,9 @@ cluster_data_row_digest(const Datum *values, const bool *isnull)
 {
 	uint64		digest = 0;
 
+	if (bytes_compare(bytes_from_datum(values[CLUSTER_DATA_SECTION]),
+					  bytes_from_string(CLUSTER_DATA_USAGE)) == 0)
+		return 0;
 	for (int i = 0; i < CLUSTER_DATA_COLUMNS; i++)
 	{
 		Bytes		column = bytes_from_datum(values[i]);
@@ -117,20 +120,26 @@ write_record(const char *section, Bytes name, const Bytes *value)
 											 table_writer_index(writer, "cluster_data_pkey"),
 											 values, isnull);
 	bool		existed = (slot != NULL);
+	bool		is_digested = strcmp(section, CLUSTER_DATA_USAGE) != 0;
 
+	if (value != NULL)
+		values[CLUSTER_DATA_VALUE] = bytes_to_datum(*value);
 	if (existed)
 	{
 		slot_getallattrs(slot);
-		state_machine_digest_change(cluster_data_row_digest(slot->tts_values, isnull), 0);
+		if (is_digested)
+			state_machine_digest_change(cluster_data_row_digest(slot->tts_values, isnull), 0);
 		table_writer_settle(slot);
-		table_writer_delete(writer, &slot->tts_tid);
 	}
-	if (value != NULL)
-	{
-		values[CLUSTER_DATA_VALUE] = bytes_to_datum(*value);
+	if (value != NULL && is_digested)
 		state_machine_digest_change(0, cluster_data_row_digest(values, isnull));
+
+	if (existed && value != NULL)
+		(void) table_writer_update(writer, &slot->tts_tid, values, isnull);
+	else if (existed)
+		table_writer_delete(writer, &slot->tts_tid);
+	else if (value != NULL)
 		table_writer_insert(writer, values, isnull);
-	}
 	table_writer_close(writer);
 	return existed;
 }

@@ -28,6 +28,12 @@
  */
 #define CLUSTER_DATA_USER_PREFIX	"auth."
 
+/*
+ * This section follows from the keys (key_quota.h).  It is left out of the digests, because it
+ * is written once per batch.
+ */
+#define CLUSTER_DATA_USAGE			"usage"
+
 /* Columns, counted from 0. */
 enum
 {

@@ -309,6 +309,31 @@ retention_event_time(Snapshot snapshot, uint64 from, uint64 floor)
 }
 
 TimestampTz
+retention_time_before(Snapshot snapshot, uint64 limit, uint64 floor)
+{
+	uint64		last = floor;
+	TimestampTz at = DT_NOBEGIN;
+
+	for (int i = 0; i < N_HISTORIES * (HISTORY_SEGMENTS + 1) && last + 1 < limit; i++)
+	{
+		int			history = i % N_HISTORIES;
+		int			segment = i / N_HISTORIES;
+		TableReader reader;
+
+		table_reader_open_below(&reader, segment == HISTORY_SEGMENTS ?
+								table_oid(histories[history].table) :
+								segment_oid(histories[history].segments, segment), snapshot, limit);
+		if (table_reader_next(&reader, BackwardScanDirection) && revision_of(&reader) > last)
+		{
+			last = revision_of(&reader);
+			at = time_of(&reader, history);
+		}
+		table_reader_close(&reader);
+	}
+	return at;
+}
+
+TimestampTz
 retention_revision_time(Snapshot snapshot, uint64 revision, uint64 floor)
 {
 	TimestampTz written = retention_event_time(snapshot, revision, floor);

@@ -78,6 +78,9 @@ extern const char *retention_table(HistoryKind history);
  */
 extern TimestampTz retention_event_time(Snapshot snapshot, uint64 from, uint64 floor);
 
+/* Return the time of the last event below a revision and above "floor", or -infinity. */
+extern TimestampTz retention_time_before(Snapshot snapshot, uint64 limit, uint64 floor);
+
 /* Return the earliest time at which events show a revision to have been current, likewise. */
 extern TimestampTz retention_revision_time(Snapshot snapshot, uint64 revision, uint64 floor);
 

@@ -60,6 +60,8 @@ static History histories[] = {
 	[HISTORY_OF_KEYS] = {.table = "key_events", .at_column = KEY_EVENTS_AT}
 };
 
+static bool is_pinned = false;
+
 static Segment *
 current_segment(History *history)
 {
@@ -142,6 +144,12 @@ history_note_gap(HistoryKind kind, uint64 upto)
  * ------------------------------------------------------------------------
  */
 
+void
+history_pin(bool pinned)
+{
+	is_pinned = pinned;
+}
+
 static bool
 is_full(History *history, TimestampTz time)
 {
@@ -168,7 +176,7 @@ history_add(HistoryKind kind, Datum *values, bool *isnull)
 		/* The caller's context may last for one row only. */
 		MemoryContext caller = MemoryContextSwitchTo(TopTransactionContext);
 
-		if (is_full(history, time))
+		if (is_full(history, time) && !(is_pinned && kind == HISTORY_OF_KEYS))
 			(void) segment_ring_move_on(&history->ring);
 		history->writer = table_writer_open(current_segment(history)->table, RowExclusiveLock);
 		table_writer_appends(history->writer);

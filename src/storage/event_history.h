@@ -13,7 +13,7 @@
  * the same on every member at the same index.  When a segment is emptied is
  * each member's own affair; rows below the floor may or may not be there.
  *
- * Only the apply worker writes, inside its own transactions.
+ * Only the apply worker writes, inside its own transactions; but see large_deletion.h.
  *
  *-------------------------------------------------------------------------
  */
@@ -69,6 +69,9 @@ extern void history_open(void);
 extern void history_add(HistoryKind kind, Datum *values, bool *isnull);
 extern void history_flush(HistoryKind kind);
 extern void history_end(void);
+
+/* Keep adding the events of keys to the current segment, however full it is; or stop that. */
+extern void history_pin(bool pinned);
 
 /*
  * Keep the history, for a session that reads it, from being emptied until the

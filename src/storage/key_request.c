@@ -17,6 +17,8 @@
 #include "common/int.h"
 #include "nodes/pg_list.h"
 #include "storage/cluster_data.h"
+#include "storage/key_quota.h"
+#include "storage/large_deletion.h"
 #include "storage/lease_store.h"
 #include "utils/memutils.h"
 
@@ -36,8 +38,12 @@ measures_first(const KeyStore *store)
 static const EtcdError *
 admit(KeyStore *store, const EtcdError *error)
 {
+	bool		fits = key_quota_admits_plan();
+
 	if (error != NULL || !measures_first(store))
 		return error;
+	if (!fits && key_store_command(store)->version >= 3)
+		return &ETCD_NO_SPACE;
 	if (key_store_answer_is_cut(store))
 		return &ETCD_RESPONSE_TOO_LARGE;
 	key_store_lift_limits(store);
@@ -78,6 +84,23 @@ check_put(KeyStore *store, const PutRequest *request)
 	return exists ? NULL : &ETCD_KEY_NOT_FOUND;
 }
 
+/* Check a put against a pending deletion, and add it to the plan for the quotas. */
+static const EtcdError *
+plan_put(const PutRequest *request, const KeyValue *before)
+{
+	KeyValue	after = {
+		.key = request->key,
+		.value_size = request->ignore_value ? before->value_size : request->value.length,
+		.version = 1
+	};
+
+	if (large_deletion_freezes_key(request->key, before->lease) ||
+		large_deletion_freezes_lease(request->lease))
+		return &ETCD_FROZEN;
+	key_quota_plan(request->key, key_growth(before, &after));
+	return NULL;
+}
+
 static void
 execute_put(KeyStore *store, const PutRequest *request, StringInfo buf)
 {
@@ -103,13 +126,25 @@ typedef struct Deletion
 	StringInfo	buf;
 	int64		n_keys;
 	bool		too_many;
+	bool		is_frozen;
 } Deletion;
+
+static bool
+find_frozen(void *arg, const KeyValue *kv)
+{
+	Deletion   *deletion = (Deletion *) arg;
+
+	deletion->is_frozen = large_deletion_freezes_key(kv->key, kv->lease);
+	return !deletion->is_frozen;
+}
 
 static bool
 measure_key(void *arg, const KeyValue *kv)
 {
 	Deletion   *deletion = (Deletion *) arg;
 
+	if (!find_frozen(arg, kv))
+		return false;
 	deletion->n_keys++;
 	deletion->too_many = !key_store_takes_change(deletion->store, kv);
 	return !deletion->too_many &&
@@ -137,6 +172,8 @@ check_delete(KeyStore *store, const DeleteRequest *request, int64 *n_deleted)
 
 	key_store_scan(store, &request->range, 0, false, measure_key, &deletion);
 	*n_deleted += deletion.n_keys;
+	if (deletion.is_frozen)
+		return &ETCD_FROZEN;
 	return deletion.too_many ? &ETCD_TOO_MANY_CHANGES : NULL;
 }
 
@@ -307,7 +344,7 @@ static const EtcdError *
 check_op(KeyStore *store, KeyOp *op, EarlierWrites *earlier)
 {
 	const EtcdError *error = NULL;
-	Size		previous_size = 0;
+	KeyValue	before;
 
 	switch (op->kind)
 	{
@@ -319,13 +356,15 @@ check_op(KeyStore *store, KeyOp *op, EarlierWrites *earlier)
 				measure_range(store, op->u.range, earlier);
 			break;
 		case KEY_OP_PUT:
-			error = check_put(store, &op->u.put);
-			if (error == NULL && !key_store_takes_put(store, op->u.put.key, &previous_size))
+			if ((error = check_put(store, &op->u.put)) != NULL)
+				return error;
+			before = key_store_peek(store, op->u.put.key);
+			if (!key_store_takes_change(store, &before))
 				return &ETCD_TOO_MANY_CHANGES;
 			if (op->u.put.prev_kv && measures_first(store))
-				(void) key_store_takes_answer(store, op->u.put.key.length + previous_size);
+				(void) key_store_takes_answer(store, op->u.put.key.length + before.value_size);
 			earlier->puts = lappend(earlier->puts, &op->u.put);
-			break;
+			return plan_put(&op->u.put, &before);
 		case KEY_OP_DELETE:
 			error = check_delete(store, &op->u.delete, &earlier->n_deleted);
 			if (op->u.delete.prev_kv && measures_first(store))
@@ -388,6 +427,25 @@ execute_txn(KeyStore *store, const KeyTxn *txn, StringInfo buf)
  * Requests
  * ------------------------------------------------------------------------
  */
+
+static const EtcdError *
+request_put(KeyStore *store, Bytes message, StringInfo buf)
+{
+	PutRequest	put;
+	const EtcdError *error = etcd_decode_put(message, &put);
+
+	if (error == NULL)
+		error = check_put(store, &put);
+	if (error == NULL && (large_deletion_index() != 0 || key_quota_applies(put.key)))
+	{
+		KeyValue	before = key_store_peek(store, put.key);
+
+		error = admit(store, plan_put(&put, &before));
+	}
+	if (error == NULL)
+		execute_put(store, &put, buf);
+	return error;
+}
 
 static const EtcdError *
 request_txn(KeyStore *store, Bytes message, StringInfo buf)
@@ -470,6 +528,10 @@ request_revoke(KeyStore *store, Bytes message, StringInfo buf)
 		return error;
 	if (key_store_lease_ttl(store, id) < 0)
 		return &ETCD_LEASE_NOT_FOUND;
+	if (large_deletion_index() != 0)
+		key_store_scan_lease(store, id, find_frozen, &deletion);
+	if (deletion.is_frozen || large_deletion_freezes_lease(id))
+		return &ETCD_FROZEN;
 	key_store_scan_lease(store, id,
 						 key_store_command(store)->version >= 2 ? delete_key : revoke_key,
 						 &deletion);
@@ -478,6 +540,18 @@ request_revoke(KeyStore *store, Bytes message, StringInfo buf)
 	else
 		lease_store_remove(id);
 	return NULL;
+}
+
+bool
+key_request_finds_lease(KeyStore *store, KeyMethod method, Bytes request)
+{
+	int64		fields[PB_EXPIRE_GRANTED_AT];
+	bool		is_expiry = method == KEY_LEASE_EXPIRE;
+
+	return etcd_decode_numbers(request, fields, is_expiry ? lengthof(fields) : 1) == NULL &&
+		key_store_lease_ttl(store, fields[PB_EXPIRE_ID - 1]) >= 0 &&
+		(!is_expiry ||
+		 lease_store_granted_at(fields[PB_EXPIRE_ID - 1]) == fields[PB_EXPIRE_GRANTED_AT - 1]);
 }
 
 /* Revoke an expired lease, unless its ID has been granted again in the meantime. */
@@ -492,6 +566,19 @@ request_expire(KeyStore *store, Bytes message, StringInfo buf)
 	if (lease_store_granted_at(fields[PB_EXPIRE_ID - 1]) != fields[PB_EXPIRE_GRANTED_AT - 1])
 		return &ETCD_LEASE_NOT_FOUND;
 	return request_revoke(store, message, buf);
+}
+
+Bytes
+key_request_of_record(const char *section, Bytes name, Bytes value, Bytes response)
+{
+	StringInfoData request;
+
+	initStringInfo(&request);
+	response_bytes(&request, PB_RECORD_SECTION, bytes_from_string(section));
+	response_bytes(&request, PB_RECORD_NAME, name);
+	response_bytes(&request, PB_RECORD_VALUE, value);
+	response_bytes(&request, PB_RECORD_RESPONSE, response);
+	return (Bytes) {request.data, request.len};
 }
 
 /* Put or delete a record.  The response is empty if there was nothing to delete. */
@@ -511,6 +598,8 @@ request_record(KeyStore *store, Bytes message, StringInfo buf)
 		cluster_data_put(section.data, name, field_bytes(&fields[PB_RECORD_VALUE]));
 	else if (!cluster_data_delete(section.data, name))
 		return NULL;
+	if (strcmp(section.data, QUOTA_SECTION) == 0)
+		key_quota_load(store);
 	appendBinaryStringInfo(buf, response.data, (int) response.length);
 	return NULL;
 }
@@ -521,7 +610,6 @@ key_request_execute(KeyStore *store, KeyMethod method, Bytes request, StringInfo
 {
 	const EtcdError *error = &ETCD_MALFORMED;
 	RangeRequest range;
-	PutRequest	put;
 	DeleteRequest delete;
 	int64		n_deleted = 0;
 
@@ -540,11 +628,7 @@ key_request_execute(KeyStore *store, KeyMethod method, Bytes request, StringInfo
 			}
 			break;
 		case KEY_PUT:
-			error = etcd_decode_put(request, &put);
-			if (error == NULL)
-				error = check_put(store, &put);
-			if (error == NULL)
-				execute_put(store, &put, buf);
+			error = request_put(store, request, buf);
 			break;
 		case KEY_DELETE_RANGE:
 			error = etcd_decode_delete(request, &delete);
@@ -572,8 +656,30 @@ key_request_execute(KeyStore *store, KeyMethod method, Bytes request, StringInfo
 			error = request_revoke(store, request, buf);
 			break;
 		case KEY_AUTH:			/* see apply_keys() */
+		case KEY_SCHEDULE:
 			break;
 	}
 	*revision = current_revision(store);
 	return error;
+}
+
+void
+key_answer_begin(StringInfo buf)
+{
+	initStringInfo(buf);
+	appendStringInfoSpaces(buf, VARHDRSZ + KEY_ANSWER_MESSAGE);
+}
+
+Bytes
+key_answer_end(StringInfo buf, const EtcdError *error, int64 revision)
+{
+	if (error != NULL)
+	{
+		buf->len = VARHDRSZ + KEY_ANSWER_MESSAGE;
+		appendStringInfoString(buf, error->message);
+	}
+	buf->data[VARHDRSZ + KEY_ANSWER_CODE] = error ? error->code : ETCD_OK;
+	memcpy(buf->data + VARHDRSZ + KEY_ANSWER_REVISION, &revision, sizeof(revision));
+	SET_VARSIZE(buf->data, buf->len);
+	return (Bytes) {buf->data, buf->len};
 }

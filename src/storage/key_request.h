@@ -30,6 +30,7 @@ typedef enum KeyMethod
 	KEY_AUTH = 10,				/* since version 2; see auth_store.h */
 	KEY_LEASE_EXPIRE = 20,		/* command version 2: revoke one particular grant */
 	KEY_RECORD = 21,			/* command version 2: change store.cluster_data */
+	KEY_SCHEDULE = 22,			/* command version 3: see large_deletion.h */
 
 	/* never in the log */
 	KEY_RANGE = 0
@@ -45,6 +46,12 @@ typedef enum KeyMethod
 #define PB_RECORD_VALUE			3
 #define PB_RECORD_RESPONSE		4
 
+/* Encode such a request. */
+extern Bytes key_request_of_record(const char *section, Bytes name, Bytes value, Bytes response);
+
+/* The response to KEY_SCHEDULE. */
+#define PB_SCHEDULED_INDEX		2
+
 /*
  * What a member that applies a request hands to the session that waits: where in it the
  * code is, the revision for the header, and the message, or the text of the error.
@@ -52,6 +59,10 @@ typedef enum KeyMethod
 #define KEY_ANSWER_CODE		0
 #define KEY_ANSWER_REVISION	1
 #define KEY_ANSWER_MESSAGE	(KEY_ANSWER_REVISION + sizeof(int64))
+
+/* Begin that as a varlena, before the message is appended; and end it. */
+extern void key_answer_begin(StringInfo buf);
+extern Bytes key_answer_end(StringInfo buf, const EtcdError *error, int64 revision);
 
 /* Sessions that wait for a change of keys wait for this "kind" (watchers.h). */
 #define KEYS_AS_KIND		"keys"
@@ -67,6 +78,9 @@ typedef enum KeyMethod
  */
 extern const EtcdError *key_request_execute(KeyStore *store, KeyMethod method, Bytes request,
 											StringInfo buf, int64 *revision, RangeRest *rest);
+
+/* Tell whether the lease of a KEY_LEASE_REVOKE or KEY_LEASE_EXPIRE request exists. */
+extern bool key_request_finds_lease(KeyStore *store, KeyMethod method, Bytes request);
 
 /* Tell whether a transaction only reads, as the keys are now, and choose its branches. */
 extern bool key_txn_only_reads(KeyStore *store, KeyTxn *txn);

@@ -554,17 +554,42 @@ key_store_lease_ttl(KeyStore *store, int64 id)
 	return lease_store_ttl(store->snapshot, id);
 }
 
-void
-key_store_scan_lease(KeyStore *store, int64 id, KeyVisitor visit, void *arg)
+/* Begin a scan of a lease's keys.  The caller closes its index. */
+static IndexScanDesc
+begin_lease_scan(KeyStore *store, int64 id)
 {
 	Oid			oid = get_relname_relid("keys_lease", RelationGetNamespace(store->keys));
-	Relation	index = index_open(oid, AccessShareLock);
-	KeyScan		scan = {store, false, visit, arg};
 	ScanKeyData scan_key;
 
 	ScanKeyInit(&scan_key, 1, BTEqualStrategyNumber, F_INT8EQ, Int64GetDatum(id));
-	run_scan(&scan, begin_scan(store, index, &scan_key, 1, false));
+	return begin_scan(store, index_open(oid, AccessShareLock), &scan_key, 1, false);
+}
+
+void
+key_store_scan_lease(KeyStore *store, int64 id, KeyVisitor visit, void *arg)
+{
+	IndexScanDesc rows = begin_lease_scan(store, id);
+	Relation	index = rows->indexRelation;
+	KeyScan		scan = {store, false, visit, arg};
+
+	run_scan(&scan, rows);
 	index_close(index, AccessShareLock);
+}
+
+int64
+key_store_estimate(KeyStore *store, const KeyRange *range, int64 lease)
+{
+	IndexScanDesc scan = range != NULL ? begin_range_scan(store, range, false) :
+		begin_lease_scan(store, lease);
+	Relation	index = scan->indexRelation;
+	int64		count = 0;
+
+	for (; index_getnext_tid(scan, ForwardScanDirection) != NULL; count++)
+		CHECK_FOR_INTERRUPTS();
+	index_endscan(scan);
+	if (range == NULL)
+		index_close(index, AccessShareLock);
+	return count;
 }
 
 /* ------------------------------------------------------------------------
@@ -678,17 +703,19 @@ key_store_object_stamps(KeyStore *store, Bytes key, int64 *revision, pg_uuid_t *
 	return true;
 }
 
-bool
-key_store_takes_put(KeyStore *store, Bytes key, Size *previous_size)
+KeyValue
+key_store_peek(KeyStore *store, Bytes key)
 {
 	TupleTableSlot *slot = locate_row(store, key);
-	KeyValue	before = {.key = key};
-	bool		isnull;
+	KeyValue	kv = {0};
 
 	if (slot != NULL)
-		before.value_size = toast_raw_datum_size(slot_getattr(slot, KEYS_VALUE + 1, &isnull));
-	*previous_size = before.value_size;
-	return key_store_takes_change(store, &before);
+	{
+		slot_getsomeattrs(slot, KEYS_STORED);
+		read_row(slot->tts_values, false, &kv);
+	}
+	kv.key = key;
+	return kv;
 }
 
 /* Report a change to the digests and the watchers.  Either row can be NULL. */
@@ -704,8 +731,10 @@ announce(KeyStore *store, const Datum *before, const Datum *after, const char *k
 	kv.key = previous.key;
 	if (after != NULL)
 		read_row(after, true, &kv);
-	store->changed(before ? digest_key(&previous) : 0, after ? digest_key(&kv) : 0,
-				   kind, namespace);
+	store->changed(&(KeyChange) {
+		kv.key, before ? digest_key(&previous) : 0, after ? digest_key(&kv) : 0,
+		key_growth(&previous, &kv), kind, namespace
+	});
 	recent_changes_add(store->revision, &kv, before ? &previous : NULL);
 }
 

@@ -25,14 +25,45 @@
 
 typedef struct KeyStore KeyStore;
 
+/* A number of keys, and the uncompressed size of those and their values. */
+typedef struct KeyUsage
+{
+	int64		keys;
+	int64		bytes;
+} KeyUsage;
+
+static inline KeyUsage
+key_usage(const KeyValue *kv)
+{
+	return (KeyUsage) {kv->version != 0, kv->version != 0 ? kv->key.length + kv->value_size : 0};
+}
+
+/* Return by how much usage grows if one state replaces another; version 0 is no key. */
+static inline KeyUsage
+key_growth(const KeyValue *before, const KeyValue *after)
+{
+	return (KeyUsage) {
+		key_usage(after).keys - key_usage(before).keys,
+		key_usage(after).bytes - key_usage(before).bytes
+	};
+}
+
+typedef struct KeyChange
+{
+	Bytes		key;
+	uint64		digest_before;	/* of the row; 0 for none */
+	uint64		digest_after;
+	KeyUsage	growth;
+	const char *kind;			/* NULL unless it is an object of an API server */
+	const char *namespace;
+} KeyChange;
+
 /*
  * Open the keys.  revision: of the newest change; floor: the oldest to be read.  Everything is
  * allocated in the current memory context, which must outlive it.  changed() is told of each
- * change with the digests of the row before and after it, 0 for none, and with kind and
- * namespace if it is an object of an API server.
+ * change.
  */
-typedef void (*KeyChanged) (uint64 before, uint64 after, const char *kind,
-							const char *namespace);
+typedef void (*KeyChanged) (const KeyChange *change);
 extern KeyStore *key_store_open(Snapshot snapshot, int64 revision, int64 floor);
 extern KeyStore *key_store_open_for_writing(int64 revision, int64 floor, KeyChanged changed);
 extern void key_store_close(KeyStore *store);
@@ -44,6 +75,9 @@ extern void key_store_set_floor(KeyStore *store, int64 floor);
 
 /* Count the keys in a range as of a revision, or 0 for now. */
 extern int64 key_store_count(KeyStore *store, const KeyRange *range, int64 revision);
+
+/* Count the index entries of a range, or else of a lease.  That is fast, and includes dead rows. */
+extern int64 key_store_estimate(KeyStore *store, const KeyRange *range, int64 lease);
 
 /*
  * Call visit() for each key of a range in order, until it returns false; as of a
@@ -114,7 +148,9 @@ extern bool key_store_answer_is_cut(const KeyStore *store);
 #define KEY_CHANGE_BYTES	1024
 #define KEY_NAME_PRICE		4
 extern bool key_store_takes_change(KeyStore *store, const KeyValue *kv);
-extern bool key_store_takes_put(KeyStore *store, Bytes key, Size *previous_size);
+
+/* Return the sizes, version and lease of a key, without its value.  Version 0: there is none. */
+extern KeyValue key_store_peek(KeyStore *store, Bytes key);
 
 /* Remove both limits for the rest of an entry that was found to be within them. */
 extern void key_store_lift_limits(KeyStore *store);

@@ -27,8 +27,10 @@
 #include "storage/event_history.h"
 #include "storage/history_jump.h"
 #include "storage/key_identity.h"
+#include "storage/key_quota.h"
 #include "storage/key_request.h"
 #include "storage/key_tombstones.h"
+#include "storage/large_deletion.h"
 #include "storage/lease_store.h"
 #include "resource/owners.h"
 #include "resource/resource.h"
@@ -139,12 +141,17 @@ begin_with(const AppliedPosition *position)
 	digest = position->digest;
 	key_revision = position->key_revision;
 	key_floor = position->key_floor;
+}
+
+static void
+note_gaps(void)
+{
 	history_note_gap(HISTORY_OF_RESOURCES, floor_index);
 	history_note_gap(HISTORY_OF_KEYS, Min(key_floor, floor_index));
 }
 
 AppliedPosition
-state_machine_open(void)
+state_machine_reopen(void)
 {
 	AppliedPosition in[2] = {{0}};
 
@@ -155,6 +162,15 @@ state_machine_open(void)
 	n_marks = 0;
 	begin_with(&in[marks_table]);
 	return in[marks_table];
+}
+
+AppliedPosition
+state_machine_open(void)
+{
+	AppliedPosition position = state_machine_reopen();
+
+	note_gaps();
+	return position;
 }
 
 List *
@@ -287,6 +303,7 @@ state_machine_end(uint64 applied_index)
 		table_writer_close(machine.resources);
 	if (machine.keys != NULL)
 		key_store_close(machine.keys);
+	key_quota_flush();
 	history_end();
 	mark_applied(applied_index);
 }
@@ -376,6 +393,7 @@ state_machine_move_to(const AppliedPosition *position)
 {
 	(void) state_machine_open();
 	begin_with(position);
+	note_gaps();
 	mark_applied(position->index);
 }
 
@@ -626,11 +644,12 @@ write_event(const Command *command, uint64 index, int32 ordinal,
  */
 
 static void
-note_key_change(uint64 before, uint64 after, const char *kind, const char *namespace)
+note_key_change(const KeyChange *change)
 {
-	if (kind != NULL)
-		watch_set_add(&machine.changes, kind, namespace);
-	state_machine_digest_change(before, after);
+	if (change->kind != NULL)
+		watch_set_add(&machine.changes, change->kind, change->namespace);
+	state_machine_digest_change(change->digest_before, change->digest_after);
+	key_quota_note(change->key, change->growth);
 }
 
 static KeyStore *
@@ -698,14 +717,17 @@ apply_keys(const Command *command, uint64 index, Outcome *outcome)
 	int64		revision;
 
 	memset(outcome, 0, sizeof(*outcome));
-	initStringInfo(&answer);
-	appendStringInfoSpaces(&answer, VARHDRSZ + KEY_ANSWER_MESSAGE);
+	key_answer_begin(&answer);
+	if (command->version >= 3 && key_quota_needs_load())
+		key_quota_load(keys);
 	key_store_begin_entry(keys, (int64) index, command);
 	revision = key_store_revision(keys);
 	if (is_authorization_stale(command))
 		error = &ETCD_AUTH_CHANGED;
 	else if (command->key_method == KEY_AUTH && command->version >= 2)
 		error = auth_apply(command->key_request, command->time);
+	else if (command->key_method == KEY_SCHEDULE && command->version >= 3)
+		error = large_deletion_schedule(keys, index, command->key_request, &answer);
 	else
 		error = key_request_execute(keys, (KeyMethod) command->key_method, command->key_request,
 									&answer, &revision, NULL);
@@ -713,24 +735,29 @@ apply_keys(const Command *command, uint64 index, Outcome *outcome)
 		machine.auth_generation = 0;
 	if (error == NULL && key_store_answer_is_cut(keys))
 		error = &ETCD_ANSWER_TOO_LARGE;
-	if (error != NULL)
-	{
-		answer.len = VARHDRSZ + KEY_ANSWER_MESSAGE;
-		appendStringInfoString(&answer, error->message);
-	}
-	answer.data[VARHDRSZ + KEY_ANSWER_CODE] = error ? error->code : ETCD_OK;
-	memcpy(answer.data + VARHDRSZ + KEY_ANSWER_REVISION, &revision, sizeof(revision));
-	SET_VARSIZE(answer.data, answer.len);
 
 	key_revision = key_store_revision(keys);
 	key_floor = key_store_floor(keys);
 	outcome->op = OUTCOME_NOOP;
-	outcome->key_response = (Bytes) {answer.data, answer.len};
+	outcome->key_response = key_answer_end(&answer, error, revision);
 	if (key_store_has_changed(keys))
 	{
 		outcome->event = EVENT_MODIFIED;
 		watch_set_add(&machine.changes, KEYS_AS_KIND, NULL);
 	}
+}
+
+void
+state_machine_conclude_deletion(const LogEntry *entry)
+{
+	uint64		deleted;
+
+	state_machine_begin_entry(entry);
+	if (large_deletion_conclude(&deleted))
+		key_revision = entry->index;
+	state_machine_digest_change(deleted, 0);
+	key_quota_load(NULL);
+	state_machine_end_entry(entry);
 }
 
 /* Raise the floor of the history.  It is no change of a resource, so there is no event. */

@@ -49,6 +49,9 @@ extern AppliedPosition state_machine_position(Snapshot snapshot);
 /* Do the same as of now; the writer begins with this, and then writes on. */
 extern AppliedPosition state_machine_open(void);
 
+/* Go on from there after another process has applied an entry, and discarded no history. */
+extern AppliedPosition state_machine_reopen(void);
+
 /*
  * Return which of the tables must have had rows at that position, with last_event the
  * newest event, and has none any more; in words (static), or NULL.  A crash empties
@@ -94,6 +97,9 @@ extern const WatchSet *state_machine_changes(void);
  * and the batch is to be tried again.
  */
 extern void state_machine_apply(const Command *command, uint64 index, Outcome *outcome);
+
+/* Apply the entry at the reserved index of a prepared deletion, whatever it has in it. */
+extern void state_machine_conclude_deletion(const LogEntry *entry);
 
 /*
  * Return the earliest expires_at of all resources; not later than that, but it may be

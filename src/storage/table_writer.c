@@ -635,8 +635,9 @@ table_reader_open(TableReader *reader, Oid table, Snapshot snapshot)
 												ALLOCSET_DEFAULT_SIZES);
 }
 
-void
-table_reader_open_at(TableReader *reader, Oid table, Snapshot snapshot, uint64 from)
+static void
+open_ordered(TableReader *reader, Oid table, Snapshot snapshot, StrategyNumber strategy,
+			 RegProcedure comparison, uint64 bound)
 {
 	ScanKeyData key;
 
@@ -644,8 +645,20 @@ table_reader_open_at(TableReader *reader, Oid table, Snapshot snapshot, uint64 f
 	reader->primary_key = index_open(table_primary_key(reader->table), AccessShareLock);
 	reader->ordered = index_beginscan(reader->table, reader->primary_key, reader->snapshot,
 									  NULL, 1, 0);
-	ScanKeyInit(&key, 1, BTGreaterEqualStrategyNumber, F_INT8GE, Int64GetDatum((int64) from));
+	ScanKeyInit(&key, 1, strategy, comparison, Int64GetDatum((int64) bound));
 	index_rescan(reader->ordered, &key, 1, NULL, 0);
+}
+
+void
+table_reader_open_at(TableReader *reader, Oid table, Snapshot snapshot, uint64 from)
+{
+	open_ordered(reader, table, snapshot, BTGreaterEqualStrategyNumber, F_INT8GE, from);
+}
+
+void
+table_reader_open_below(TableReader *reader, Oid table, Snapshot snapshot, uint64 limit)
+{
+	open_ordered(reader, table, snapshot, BTLessStrategyNumber, F_INT8LT, limit);
 }
 
 bool

@@ -161,6 +161,10 @@ typedef struct TableReader
 extern void table_reader_open(TableReader *reader, Oid table, Snapshot snapshot);
 extern void table_reader_open_at(TableReader *reader, Oid table, Snapshot snapshot, uint64 from);
 
+/* Do so for the rows before that one. */
+extern void table_reader_open_below(TableReader *reader, Oid table, Snapshot snapshot,
+									uint64 limit);
+
 /* Go to the next row; false at the end. */
 extern bool table_reader_next(TableReader *reader, ScanDirection direction);
 

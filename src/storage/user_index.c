@@ -246,11 +246,18 @@ resource_name(TupleTableSlot *row)
 					parts[1] ? parts[1] : "", parts[1] ? "/" : "", parts[2] ? parts[2] : "");
 }
 
+/* The deletion worker is the only one that writes beside another. */
+static pg_atomic_uint32 *
+busy_index(void)
+{
+	return &progress->busy_index[status_worker_pid(WORKER_DELETION) == MyProcPid];
+}
+
 /* Forget them after an error, without ending them: what they left behind is gone. */
 static void
 forget_functions(UserIndexes *all)
 {
-	pg_atomic_write_u32(&progress->busy_index, InvalidOid);
+	pg_atomic_write_u32(busy_index(), InvalidOid);
 	if (all->estate->es_per_tuple_exprcontext != NULL)
 		FreeExprContext(all->estate->es_per_tuple_exprcontext, false);
 	all->estate->es_per_tuple_exprcontext = NULL;
@@ -336,7 +343,7 @@ prepare(UserIndexes *all, UserIndex *index)
 	MemoryContext caller = MemoryContextSwitchTo(all->estate->es_query_cxt);
 	Relation	rel;
 
-	if (pg_atomic_read_u32(&progress->busy_index) == index->oid)
+	if (pg_atomic_read_u32(busy_index()) == index->oid)
 		ereport(ERROR, (errmsg("its functions ended the last process that called them")));
 	rel = index_open(index->oid, RowExclusiveLock);
 	user_code_begin(PATIENCE_US);
@@ -448,7 +455,7 @@ insert_entries(UserIndexes *all, UserIndex *index)
 	if (index->rel == NULL || !index->info->ii_ReadyForInserts ||
 		(all->only_summarizing && !IS_SUMMARIZING(index->info)))
 		return;
-	pg_atomic_write_u32(&progress->busy_index, index->oid);
+	pg_atomic_write_u32(busy_index(), index->oid);
 	caller = MemoryContextSwitchTo(GetPerTupleMemoryContext(all->estate));
 	for (; all->row < all->n_rows; all->row++)
 	{
@@ -469,5 +476,5 @@ user_indexes_insert(UserIndexes *all, TupleTableSlot **rows, int n_rows,
 	all->update = update;
 	all->only_summarizing = only_summarizing;
 	do_for_all(all, insert_entries);
-	pg_atomic_write_u32(&progress->busy_index, InvalidOid);
+	pg_atomic_write_u32(busy_index(), InvalidOid);
 }

@@ -30,12 +30,15 @@
 
 #include "common/clock.h"
 #include "protocol/command.h"
+#include "workers/deletion_worker.h"
 #include "workers/housekeeping.h"
 #include "storage/event_history.h"
 #include "ipc/listeners.h"
 #include "storage/history_jump.h"
 #include "storage/key_identity.h"
+#include "storage/key_quota.h"
 #include "storage/key_store.h"
+#include "storage/large_deletion.h"
 #include "storage/log_store.h"
 #include "storage/state_machine.h"
 #include "storage/table_writer.h"
@@ -45,6 +48,7 @@
 #include "ipc/recent_changes.h"
 #include "ipc/request.h"
 #include "common/stats.h"
+#include "storage/lmgr.h"
 #include "storage/ipc.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
@@ -54,6 +58,8 @@
 
 #define BATCH_ENTRIES	1024
 #define BATCH_BYTES		(2 * 1024 * 1024)
+
+StaticAssertDecl(BATCH_ENTRIES < MIN_DELETION_GAP, "no batch may reach an index that it reserves");
 
 /*
  * A batch ends early when what it made takes more memory than this, or when it
@@ -246,14 +252,14 @@ publish_floor(uint64 floor)
 }
 
 static void
-publish(void)
+publish(const WatchSet *changes)
 {
 	bool		new_term = (pg_atomic_read_u64(&progress->applied_term) != worker.applied_term);
 
+	deletion_publish();
 	recent_changes_publish();
 	if (worker.last_event != 0)
-		watchers_mark_all(state_machine_changes(), pg_atomic_read_u64(&progress->applied_index),
-						  worker.applied);
+		watchers_mark_all(changes, pg_atomic_read_u64(&progress->applied_index), worker.applied);
 
 	/*
 	 * A client that is answered must find its change counted, too.  That goes
@@ -263,7 +269,7 @@ publish(void)
 	publish_floor(state_machine_floor());
 	if (worker.last_event != 0)
 		pg_atomic_write_u64(&progress->last_event, worker.last_event);
-	if (worker.last_event != 0 && watch_sets_meet(state_machine_changes(), &worker.registrations))
+	if (worker.last_event != 0 && watch_sets_meet(changes, &worker.registrations))
 		pg_atomic_write_u64(&progress->registered_index, worker.applied);
 	pg_write_barrier();			/* bookmarks rely on last_event moving first */
 	pg_atomic_write_u64(&progress->applied_index, worker.applied);
@@ -325,6 +331,45 @@ await_commit(uint64 index, uint64 truncations)
 }
 
 /*
+ * Apply the entry at the reserved index of a large deletion.  Leaders leave it empty, but a new
+ * one may not have known.  A command there is refused, and a membership only needs its answer:
+ * the next command brings about whatever its version requires.
+ */
+static void
+apply_reserved_entry(void)
+{
+	WatchSet	everything = watch_set_of(NULL, NULL);
+	LogEntry   *entry = &worker.entries[0];
+	Membership	membership;
+	RequestId	request;
+
+	worker_begin("applying committed entries");
+	MemoryContextSwitchTo(worker.batch_context);
+	if (log_store_read(worker.reader, worker.applied + 1, worker.applied + 1, 1, BATCH_BYTES,
+					   entry) == 0)
+		log_store_report_missing(worker.applied + 1);
+	worker_commit();
+	deletion_apply(entry);
+
+	worker.n_answers = 0;
+	if (entry->kind == ENTRY_MEMBERSHIP &&
+		membership_decode(entry->data, entry->length, &membership) == NULL)
+		keep_answer(&membership.request, NULL, entry->index);
+	if (entry->kind == ENTRY_COMMAND && command_request(entry->data, entry->length, &request))
+		keep_answer(&request, &(Outcome) {
+			.op = OUTCOME_REFUSED,
+			.sqlstate = ERRCODE_STORE_UNAVAILABLE,
+			.message = "the write was given the revision of a large deletion",
+			.hint = "Retry the request."
+		}, entry->index);
+	worker.applied = worker.last_event = entry->index;
+	worker.applied_term = entry->term;
+	recent_changes_discard();
+	publish(&everything);
+	MemoryContextReset(worker.batch_context);
+}
+
+/*
  * Apply one batch of what is committed, or else of what a leader here expects to be.
  * Returns false if there is nothing.
  */
@@ -347,6 +392,14 @@ apply_batch(void)
 		if (last <= worker.applied)
 			return false;
 	}
+	if (large_deletion_index() == worker.applied + 1)
+	{
+		if (!ahead)
+			apply_reserved_entry();
+		return !ahead;
+	}
+	if (large_deletion_index() != 0)
+		last = Min(last, large_deletion_index() - 1);
 	worker.n_answers = 0;
 	worker.n_changes = 0;
 	worker.last_event = 0;
@@ -405,7 +458,7 @@ apply_batch(void)
 	worker.applied = worker.entries[n - 1].index;
 	worker.applied_term = worker.entries[n - 1].term;
 	status_set_problem(WORKER_APPLY, NULL);
-	publish();
+	publish(state_machine_changes());
 	MemoryContextReset(worker.batch_context);
 	return true;
 }
@@ -427,7 +480,14 @@ read_tables(void *arg)
 	Opening    *opening = (Opening *) arg;
 
 	log_store_read_state(&opening->state);
+
+	/* A deletion worker may commit at any moment, and a Raft snapshot must not. */
+	LockRelationOid(table_oid("resources"), RowExclusiveLock);
+	worker_check();
+	large_deletion_open();
 	opening->position = state_machine_open();
+	large_deletion_forget_applied(opening->position.index);
+	key_quota_load(NULL);
 	opening->jump_base = history_jump_base(SnapshotSelf);
 	key_store_look_for_objects();
 	key_identity_open();
@@ -462,6 +522,7 @@ start_from(const Opening *opening)
 	pg_atomic_write_u64(&progress->registered_index, opening->registered ? worker.applied : 0);
 
 	/* The last one may have ended between its commit and its answers. */
+	deletion_publish();
 	recent_changes_discard();
 	watchers_mark_all(&everything, 0, worker.applied);
 

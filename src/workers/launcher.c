@@ -36,6 +36,7 @@
 #include "postmaster/interrupt.h"
 #include "postmaster/postmaster.h"
 #include "transport/resolver.h"
+#include "ipc/deletion_status.h"
 #include "ipc/copy_status.h"
 #include "storage/ipc.h"
 #include "tcop/tcopprot.h"
@@ -66,6 +67,7 @@ static WorkerEntry workers[] = {
 	{WORKER_RESOLVER, "store resolver", "store_resolver_main", NULL, 0},
 	{WORKER_ETCD, "store etcd worker", "store_etcd_main", NULL, 0},
 	{WORKER_CLUSTER, "store cluster worker", "store_cluster_main", NULL, 0},
+	{WORKER_DELETION, "store deletion worker", "store_deletion_main", NULL, 0},
 	{WORKER_FLUSH, "store flush worker", "store_flush_main", NULL, 0}
 };
 
@@ -181,6 +183,8 @@ is_needed(WorkerEntry *entry, uint64 now)
 		return store_etcd_listen[0] != '\0';
 	if (entry->kind == WORKER_CLUSTER)
 		return standing_joins_by_itself() || is_check_due(now);
+	if (entry->kind == WORKER_DELETION)
+		return deletion_status().phase == DELETION_WANTED;
 	if (entry->kind != WORKER_COPY)
 		return true;
 	if (!copy_is_wanted(&request, now,

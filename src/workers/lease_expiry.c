@@ -15,8 +15,10 @@
 #include "common/clock.h"
 #include "ipc/lease_clock.h"
 #include "storage/key_request.h"
+#include "storage/large_deletion.h"
 #include "storage/lease_store.h"
 #include "storage/table_writer.h"
+#include "utils/snapmgr.h"
 #include "workers/housekeeping.h"
 
 /* Between two rounds of expiry, and until a revocation is proposed again. */
@@ -56,7 +58,7 @@ load_leases(void)
 
 /* Propose a revocation.  Command version 1 cannot name the grant, and ignores that field. */
 static void
-propose_expiry(uint64 term, int64 id)
+propose_expiry(KeyStore *keys, uint64 term, int64 id)
 {
 	StringInfoData request;
 	Command		command = {
@@ -68,6 +70,8 @@ propose_expiry(uint64 term, int64 id)
 	response_number(&request, PB_EXPIRE_ID, id);
 	response_number(&request, PB_EXPIRE_GRANTED_AT, lease_store_granted_at(id));
 	command.key_request = (Bytes) {request.data, request.len};
+	if (status_version() >= 3 && large_deletion_wrap(keys, KEY_LEASE_EXPIRE, &command.key_request))
+		command.key_method = KEY_SCHEDULE;
 	(void) housekeeping_propose(&command, term);
 }
 
@@ -76,12 +80,18 @@ expire_leases(uint64 term, uint64 now_ms)
 {
 	int64		ids[LEASE_CLOCK_MAX_EXPIRED];
 	int			n = lease_clock_expire(now_ms, now_ms + RETRY_MS, ids);
+	KeyStore   *keys;
 
 	if (n == 0)
 		return;
 	worker_begin("revoking expired leases");
+	keys = key_store_open(SnapshotSelf, 0, 0);
 	for (int i = 0; i < n; i++)
-		propose_expiry(term, ids[i]);
+	{
+		if (!large_deletion_freezes_lease(ids[i]))
+			propose_expiry(keys, term, ids[i]);
+	}
+	key_store_close(keys);
 	worker_commit();
 }
 

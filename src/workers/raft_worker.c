@@ -34,6 +34,7 @@
 #include "replication/group_commit.h"
 #include "replication/leader_changes.h"
 #include "replication/log_flush.h"
+#include "replication/log_padding.h"
 #include "replication/proposals.h"
 #include "cluster/membership_change.h"
 #include "ipc/read_index.h"
@@ -409,21 +410,32 @@ note_origins(uint32 n)
 	}
 }
 
+/* Propose the first entries of worker.batch; false if there are none, or they are refused. */
+static bool
+propose(uint32 n)
+{
+	if (n == 0)
+		return false;
+	new_event(RAFT_PROPOSED);
+	worker.event.u.proposed.count = n;
+	worker.event.u.proposed.term = worker.update.term;
+	worker.refused = (step(worker.batch) != RAFT_OK);
+	return !worker.refused;
+}
+
 static void
 propose_writes(void)
 {
+	(void) propose(log_padding_due(&worker.node, &worker.update, worker.now_ms, worker.batch));
 	while (writes_are_due(worker.now_ms))
 	{
 		raft_term	term = worker.update.term;
-		uint32		n = proposals_writes(term, RAFT_MAX_BATCH, GROUP_COMMIT_BYTES, worker.batch);
+		uint32		room = log_padding_room(&worker.node);
+		uint32		n = room ? proposals_writes(term, room, GROUP_COMMIT_BYTES, worker.batch) : 0;
 
 		if (n == 0)
 			return;
-		new_event(RAFT_PROPOSED);
-		worker.event.u.proposed.count = n;
-		worker.event.u.proposed.term = term;
-		worker.refused = (step(worker.batch) != RAFT_OK);
-		if (worker.refused)
+		if (!propose(n))
 			proposals_refused(n);
 		else
 		{
@@ -701,7 +713,8 @@ sleep_until_due(void)
 				discovery_deadline(&worker.update, worker.options.election_timeout_ms));
 	uint32		n_wanted = 0;
 
-	if (worker.more_records || writes_are_due(now))
+	if (worker.more_records || writes_are_due(now) ||
+		(!worker.refused && log_padding_due(&worker.node, &worker.update, now, NULL) > 0))
 		due = now;
 	if (worker.update.leader != 0 && !worker.read_refused)
 		due = earlier(due, read_index_deadline(now, store_election_timeout));
@@ -781,6 +794,7 @@ run_once(void)
 
 	if (group_commit_is_awaited())
 		this_node.origin.flags |= MESSAGE_AWAITED;
+	this_node.origin.flags |= log_padding_flags();
 
 	flush_duties();
 	publish_progress();

@@ -20,6 +20,7 @@ extern PGDLLEXPORT void store_flush_main(Datum arg);
 extern PGDLLEXPORT void store_apply_main(Datum arg);
 extern PGDLLEXPORT void store_notify_main(Datum arg);
 extern PGDLLEXPORT void store_copy_main(Datum arg);
+extern PGDLLEXPORT void store_deletion_main(Datum arg);
 extern PGDLLEXPORT void store_etcd_main(Datum arg);
 
 /* Register the launcher with the postmaster (_PG_init). */

@@ -213,7 +213,7 @@ test_ranges(void)
 			range_insert(&root, &range->node);
 		}
 		range->is_in = !range->is_in;
-		range_find(root, key, length, count_range, NULL);
+		range_find(root, &(KeySpan) {key, length, key, length}, count_range, NULL);
 		for (int i = 0; i < N_RANGES; i++)
 		{
 			const RangeNode *node = &ranges[i].node;

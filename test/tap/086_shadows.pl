@@ -231,6 +231,8 @@ my @calls = (
 	q{SELECT store.retain('Pod', '1 day'); TABLE store.retention; SELECT store.retain('Pod', NULL)},
 	q{SELECT store.snapshot(), store_internal.etcd_snapshot('postgres')},
 	q{SELECT store.snapshot_with_history()},
+	q{SELECT store.set_quota('/a/', 1, '1MB'); TABLE store.quotas;
+		SELECT store.remove_quota('/a/')},
 	'SELECT store.check_members(), store.export_access(), store_internal.raft_probe()',
 	q{SELECT store_internal.raft_meet('00000000-0000-0000-0000-000000000001', 'other', '', '', 0)},
 	"SELECT store_internal.raft_meet('$id', 'other', '', '', 2)",

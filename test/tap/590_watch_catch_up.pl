@@ -26,7 +26,8 @@ sub put
 sub watch
 {
 	my ($role, $revision, @keys) = @_;
-	my @requests = map { { create_request => { key => b64($_), start_revision => $revision } } } @keys;
+	my @requests = map { { create_request => { key => b64($_),
+		start_revision => $revision } } } @keys;
 	my $stream = $cluster->stream($node, 'watch', join('', map { encode_json($_) } @requests),
 		as => $role);
 
@@ -105,7 +106,7 @@ sub hold
 	my ($table) = @_;
 	my $holder = $node->background_psql('postgres');
 
-	$holder->query_safe("BEGIN; LOCK store.$table");
+	$holder->query_safe("BEGIN; LOCK ONLY store.$table");
 	return $holder;
 }
 
@@ -138,7 +139,7 @@ sub turns_before
 	return $n_turns;
 }
 
-$holder = hold('keys');
+$holder = hold('key_events');
 my @streams = watch('app', $start + 1, @quiet);
 cmp_ok(turns_before('app'), '<', 10, 'the watchers of one stream do not hold up another');
 push @streams, map { watch('app', $start + 1, $_) } @quiet;

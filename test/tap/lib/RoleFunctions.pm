@@ -13,11 +13,12 @@ my %FUNCTIONS = (
 	register => [ 'write', q{'{}'} ], admit => [ 'admin', q{'ConfigMap', 'no.such_function'} ],
 	(map { $_ => [ 'monitor', '' ] } qw(node_status member_status copy_status health stat_get_raft
 		stat_get_peers stat_get_apply stat_get_requests stat_get_latency stat_get_watch
-		stat_get_disk stat_get_refused stat_get_etcd certificates ask_members)),
+		stat_get_disk stat_get_refused stat_get_etcd certificates ask_members quotas)),
 	check_members => [ 'monitor', '', 'partly' ],
 	compare_members => [ 'monitor', q{'[]'}, 'partly' ],
 	compact => [ 'admin', '1' ], leave => [ 'admin', '' ],
 	(map { $_ => [ 'admin', q{'nobody'} ] } qw(remove_member promote transfer_leadership)),
+	(map { $_ => [ 'admin', q{'/none/'} ] } qw(set_quota remove_quota)),
 	undelete => [ 'admin', q{'{}'} ],
 	stat_reset => [ 'admin', '' ], verify => [ 'admin', '' ],
 	join => [ 'superuser', q{'host=nowhere'} ],

@@ -1,0 +1,132 @@
+/*-------------------------------------------------------------------------
+ *
+ * postponed.c
+ *	  Calls that the member has put off until an index is applied.
+ *
+ * They wait for a large deletion, without a session.  That has no time limit while
+ * the member has a leader, because repeating the request would not be faster.
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "etcd/postponed.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "etcd/loop.h"
+#include "etcd/service.h"
+#include "protocol/protobuf.h"
+
+#define POLL_MS		50
+
+typedef struct Postponed
+{
+	struct Postponed *next;
+	Call	   *call;			/* NULL: it has ended */
+	PGresult   *result;
+	uint64_t	index;
+} Postponed;
+
+/* In the order in which they came, and are asked again. */
+static Postponed *first;
+static Postponed **end = &first;
+static Query *query;
+
+void
+postponed_add(Call *call, PGresult *result)
+{
+	const uint8_t *bytes = (const uint8_t *) PQgetvalue(result, 0, 0);
+	Postponed  *postponed = allocate(sizeof(Postponed));
+
+	for (int i = 1; i < ETCD_LATER_HEAD; i++)
+		postponed->index = postponed->index << 8 | bytes[i];
+	postponed->call = call;
+	postponed->result = result;
+	call->postponed = postponed;
+	call->query = NULL;
+	*end = postponed;
+	end = &postponed->next;
+}
+
+void
+postponed_forget(Call *call)
+{
+	if (call->postponed != NULL)
+		call->postponed->call = NULL;
+	call->postponed = NULL;
+}
+
+static void
+ask_again(Call *call, const PGresult *result)
+{
+	const char *method = PQgetvalue(result, 0, 0) + ETCD_LATER_HEAD;
+	size_t		head = ETCD_LATER_HEAD + strlen(method) + 1;
+	bool		is_outcome = strcmp(method, ETCD_OUTCOME_METHOD) == 0;
+
+	service_ask_in(is_outcome ? SHARES_SNAPSHOT : SHARES_COMMIT, call,
+				   is_outcome ? NULL : call->role, method, PQgetvalue(result, 0, 0) + head,
+				   (size_t) PQgetlength(result, 0, 0) - head, call->done);
+}
+
+/* Go on with a call, or end it, if it need not wait any longer.  Returns whether it is gone. */
+static bool
+tend(Postponed *postponed, uint64_t applied, bool is_live)
+{
+	Call	   *call = postponed->call;
+
+	if (call == NULL)
+		return true;
+	if (is_live)
+		call->deadline = loop_now() + REQUEST_TIMEOUT_MS;
+	if (applied < postponed->index && call->deadline > loop_now())
+		return false;
+	postponed_forget(call);
+	if (call->is_ended)
+		return true;
+	if (applied >= postponed->index)
+		ask_again(call, postponed->result);
+	else
+		call_end(call, ETCD_UNAVAILABLE, ERROR_TIMED_OUT);
+	return true;
+}
+
+static void
+on_status(void *context, PGresult *result)
+{
+	ProtobufField fields[PB_STATUS_APPLIED_INDEX + 1] = {{0}};
+	size_t		length;
+	const uint8_t *status = service_answer(result, &length);
+
+	(void) context;
+	query = NULL;
+	if (status != NULL)
+		protobuf_read(status, length, fields, PB_STATUS_APPLIED_INDEX + 1);
+	for (end = &first; *end != NULL;)
+	{
+		Postponed  *postponed = *end;
+
+		if (!tend(postponed, fields[PB_STATUS_APPLIED_INDEX].value,
+				  fields[PB_STATUS_LEADER].value != 0))
+		{
+			end = &postponed->next;
+			continue;
+		}
+		*end = postponed->next;
+		PQclear(postponed->result);
+		free(postponed);
+	}
+	PQclear(result);
+}
+
+static void
+poll_member(void)
+{
+	if (first != NULL && query == NULL)
+		query = service_ask_revision(on_status, NULL);
+}
+
+void
+postponed_init(void)
+{
+	loop_every(POLL_MS, poll_member);
+}

@@ -1,0 +1,153 @@
+/*-------------------------------------------------------------------------
+ *
+ * deletion_worker.c
+ *	  The deletion worker: prepares a large deletion while other entries are applied.
+ *
+ * It deletes the keys in one transaction, and keeps that open until the apply worker
+ * has reached the reserved index.  While that waits, it adds the applied position
+ * and commits.  See storage/large_deletion.h.
+ *
+ * It may end at any time.  The launcher then starts another, or the apply worker
+ * does the same work, after it has looked whether this one committed.
+ *
+ * Copyright (c) 2026, store contributors
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "workers/worker_start.h"
+#include "workers/deletion_worker.h"
+
+#include "cluster/lock_conflict.h"
+#include "ipc/deletion_status.h"
+#include "storage/event_history.h"
+#include "storage/ipc.h"
+#include "storage/key_quota.h"
+#include "storage/large_deletion.h"
+#include "storage/log_store.h"
+#include "storage/state_machine.h"
+
+/* How often a prepared deletion looks whether it is in the way. */
+#define LOOK_MS		200
+
+static uint64 my_index;
+
+static void
+conclude(const LogEntry *entry)
+{
+	state_machine_begin(&(pg_uuid_t) {0});
+	worker_check();
+	state_machine_conclude_deletion(entry);
+	state_machine_end(entry->index);
+}
+
+/* ------------------------------------------------------------------------
+ * The apply worker's side
+ * ------------------------------------------------------------------------
+ */
+
+void
+deletion_publish(void)
+{
+	if (!deletion_status_publish(large_deletion_index()))
+		return;
+	status_wake(WORKER_LAUNCHER);
+	status_wake(WORKER_RAFT);
+}
+
+void
+deletion_apply(const LogEntry *entry)
+{
+	Assert(entry->index == large_deletion_index() && entry->index == deletion_status().index);
+	while (deletion_status().phase != DELETION_RETURNED &&
+		   !deletion_status_move(entry->index, DELETION_WANTED, DELETION_RETURNED))
+	{
+		if (deletion_status_move(entry->index, DELETION_PREPARED, DELETION_RELEASED))
+			status_wake(WORKER_DELETION);
+		worker_sleep(-1);
+		worker_check();
+	}
+
+	worker_begin("deleting keys");
+	if (state_machine_reopen().index < entry->index)
+	{
+		large_deletion_prepare(worker_check);
+		conclude(entry);
+	}
+	else
+	{
+		large_deletion_open();
+		history_open();
+	}
+	worker_commit();
+}
+
+/* ------------------------------------------------------------------------
+ * The deletion worker
+ * ------------------------------------------------------------------------
+ */
+
+static void
+leave(int code, Datum arg)
+{
+	for (DeletionPhase phase = DELETION_PREPARING; phase <= DELETION_RELEASED; phase++)
+		(void) deletion_status_move(my_index, phase, DELETION_WANTED);
+	status_wake(WORKER_APPLY);
+}
+
+static void
+check_still_wanted(void)
+{
+	worker_check();
+	if (deletion_status().index != my_index)
+		proc_exit(0);
+}
+
+/* The reserved index may never come, and whoever waits for our locks may be the remedy. */
+static void
+await_release(void)
+{
+	(void) deletion_status_move(my_index, DELETION_PREPARING, DELETION_PREPARED);
+	status_wake(WORKER_RAFT);
+	status_wake(WORKER_APPLY);
+	while (deletion_status().phase != DELETION_RELEASED)
+	{
+		if (lock_conflict_is_awaited())
+		{
+			ereport(LOG,
+					(errmsg("store deletion worker is restarting because a process waits for its locks")));
+			proc_exit(0);
+		}
+		worker_sleep(LOOK_MS);
+		check_still_wanted();
+	}
+}
+
+void
+store_deletion_main(Datum arg)
+{
+	LogEntry	entry;
+
+	worker_start(WORKER_DELETION, "off");
+	my_index = deletion_status().index;
+	if (!deletion_status_move(my_index, DELETION_WANTED, DELETION_PREPARING))
+		proc_exit(0);
+	before_shmem_exit(leave, (Datum) 0);
+
+	worker_begin("deleting keys");
+	large_deletion_open();
+	if (large_deletion_index() != my_index)
+		proc_exit(0);
+	key_quota_follow();
+	history_open();
+	large_deletion_prepare(check_still_wanted);
+	await_release();
+
+	if (state_machine_reopen().index != my_index - 1 ||
+		log_store_read(log_store_reader_create(true), my_index, my_index, 1, 0,
+					   &entry) != 1)
+		elog(ERROR, "the entry of a prepared deletion is not the next one");
+	conclude(&entry);
+	worker_commit();
+	(void) deletion_status_move(my_index, DELETION_RELEASED, DELETION_RETURNED);
+	proc_exit(0);
+}
