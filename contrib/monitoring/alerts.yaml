@@ -66,6 +66,14 @@ groups:
         annotations:
           summary: "history is deleted earlier than a retention rule asks"
           description: "store.retention names the rule and origins; raise its max_size."
+      - alert: StoreQuotaNearlyFull
+        expr: max by (job) (store_quota_nearly_full) == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "a tenant's writes will soon be refused"
+          description: "store.quotas names the prefix; delete keys, or raise its limits."
       - alert: StoreNoLeader
         expr: sum(store_raft_is_leader) == 0
         for: 30s

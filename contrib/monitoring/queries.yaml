@@ -57,6 +57,13 @@ store_retention:
         usage: "GAUGE"
         description: "1: a rule's size limit has deleted history that is within its duration"
 
+store_quota:
+  query: "SELECT (message ~ 'quota is nearly full')::int AS nearly_full FROM store.health()"
+  metrics:
+    - nearly_full:
+        usage: "GAUGE"
+        description: "1: a prefix uses 90% of a limit"
+
 store_raft:
   query: >-
     SELECT is_leader::int AS is_leader, term, first_index, last_index, commit_index,

@@ -140,13 +140,15 @@ StoreCluster::stop_writer($writer);
 my $absent_port = PostgreSQL::Test::Cluster::get_free_port();
 $leader->append_conf('postgresql.conf', "store.initial_cluster = 'absent=127.0.0.1:$absent_port'");
 
-# A dead mirror, and a rule that has no room for one change.
+# A dead mirror, a rule that has no room for one change, and a quota without room for a key.
 $leader->safe_psql('postgres', sprintf $CHECKPOINT, -60);
 $leader->safe_psql('postgres', q{SELECT store.retain('Big', '1 day', '1kB'),
 	store.put(object('Big', NULL, 'b', jsonb_build_object('v', repeat('x', 2000))))});
+$leader->safe_psql('postgres', q{SELECT store.set_quota('/full/', 0)});
 $leader->append_conf('postgresql.conf', 'store.history_retention = 0');
 $leader->reload;
-for my $name (qw(StoreVoterMissing StoreMemberListStale StoreMirrorStalled StoreRetentionNotMet))
+for my $name (qw(StoreVoterMissing StoreMemberListStale StoreMirrorStalled StoreRetentionNotMet
+	StoreQuotaNearlyFull))
 {
 	my $is_pending = sub {
 		my $data = ask('alerts') or return 0;

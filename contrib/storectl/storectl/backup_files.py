@@ -1,11 +1,13 @@
 """Writes snapshot files without losing good ones, and prunes a directory of them."""
 
 import fcntl
+import hashlib
 import os
 import tempfile
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
+from urllib.parse import quote
 
 from storectl.cluster_id import founding_time
 from storectl.errors import CommandError
@@ -61,6 +63,8 @@ def existing(path: Path) -> SnapshotFile | None:
 
 def check_supersedes(new: SnapshotFile, old: SnapshotFile) -> None:
     """Even a recovered successor counts as another cluster: it can lack the file's writes."""
+    if old.prefix != new.prefix:
+        raise kept(f"{old.path} has {'another prefix' if old.prefix else 'the whole store'}")
     if old.cluster_id and new.cluster_id:
         if old.cluster_id != new.cluster_id:
             raise kept(f"{old.path} is of cluster {old.cluster_id}, not {new.cluster_id}")
@@ -80,7 +84,8 @@ def publish(new: SnapshotFile, path: Path) -> None:
 
 
 def dated_name(file: SnapshotFile) -> str:
-    return f"store-{file.saved_at:%Y%m%dT%H%M%SZ}-{file.revision}.snapshot"
+    tenant = f"-{hashlib.sha256(file.prefix).hexdigest()[:8]}" if file.prefix else ""
+    return f"store-{file.saved_at:%Y%m%dT%H%M%SZ}-{file.revision}{tenant}.snapshot"
 
 
 def prune(latest: SnapshotFile, directory: Path, count: int) -> None:
@@ -91,6 +96,7 @@ def prune(latest: SnapshotFile, directory: Path, count: int) -> None:
         with suppress(CommandError, OSError):
             file = SnapshotFile.peek(path)
             is_ours = path.name == dated_name(file) and not path.is_symlink()
+            is_ours = is_ours and file.prefix == latest.prefix
             if is_ours and file.cluster_id == latest.cluster_id and path.name != dated_name(latest):
                 others.append(file)
     others.sort(key=lambda file: file.saved_at, reverse=True)
@@ -101,10 +107,11 @@ def prune(latest: SnapshotFile, directory: Path, count: int) -> None:
 
 def write_metrics(path: Path, file: SnapshotFile) -> None:
     """Write the format of the node exporter's textfile collector."""
+    label = f'{{prefix="{quote(file.prefix)}"}}' if file.prefix else ""
     lines = (
         f"# HELP {METRIC} When the newest verified snapshot was taken.",
         f"# TYPE {METRIC} gauge",
-        f"{METRIC} {int(file.saved_at.timestamp())}",
+        f"{METRIC}{label} {int(file.saved_at.timestamp())}",
     )
     if path.exists() and METRIC.encode() not in (path.read_bytes() or METRIC.encode()):
         raise kept(f"{path} is not a metrics file of this command")

@@ -15,8 +15,9 @@ Message = Any
 FIELDS = {
     "Header": "1:cluster_id:uint64 3:revision:int64",
     "KeyValue": "1:key:bytes 2:create_revision:int64 3:mod_revision:int64 5:value:bytes"
-    " 6:lease:int64",
-    "RangeRequest": "1:key:bytes 2:range_end:bytes 3:limit:int64 4:revision:int64 8:keys_only:bool",
+    " 4:version:int64 6:lease:int64",
+    "RangeRequest": "1:key:bytes 2:range_end:bytes 3:limit:int64 4:revision:int64 8:keys_only:bool"
+    " 9:count_only:bool",
     "RangeResponse": "1:header:Header 2:kvs:*KeyValue 3:more:bool 4:count:int64",
     "Put": "1:key:bytes 2:value:bytes 3:lease:int64 5:ignore_value:bool",
     "Delete": "1:key:bytes 2:range_end:bytes",

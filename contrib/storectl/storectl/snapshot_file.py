@@ -14,6 +14,9 @@ from storectl.errors import CommandError
 
 MAGIC = b"STORESNP"
 HEADER = struct.Struct(">8sIqq")
+LENGTH = struct.Struct(">i")
+PREFIX_FORMAT = 3
+MAX_PREFIX_BYTES = 2048
 CHECKSUM_BYTES = 32
 MEGABYTE = 1024 * 1024
 # Enough for the last record, the padding, the counts and the checksum.
@@ -24,6 +27,7 @@ HISTORY = ("events", "key_events", "retained_events", "retained_key_events")
 COUNTS_BY_FORMAT = {
     1: (*STATE, "auth_records"),
     2: (*STATE, *HISTORY, "history_records", "auth_records"),
+    PREFIX_FORMAT: (*STATE, "auth_records"),
 }
 CLUSTER_RECORD = re.compile(
     rb"\x04\0\0\0\x08snapshot\0\0\0\x0acluster_id\0\0\0\x24"
@@ -55,6 +59,8 @@ class SnapshotFile:
     cluster_id: str | None  # release 0.2 did not record it
     counts: dict[str, int]
     checksum: bytes
+    format: int = 1
+    prefix: bytes | None = None  # of all its keys, unless it has a whole store
 
     @classmethod
     def parse(cls, path: Path, size: int, read: Callable[[int, int], bytes]) -> "SnapshotFile":
@@ -80,7 +86,13 @@ class SnapshotFile:
         if counts["auth_records"] > 0 and (found := CLUSTER_RECORD.search(tail[: -trailer.size])):
             cluster_id = found[1].decode()
             counts["auth_records"] -= 1
-        return cls(path, size, revision, saved_at, cluster_id, counts, checksum)
+        prefix = None
+        if version == PREFIX_FORMAT:
+            (length,) = LENGTH.unpack(read(HEADER.size, LENGTH.size))
+            if not 0 < length <= MAX_PREFIX_BYTES:
+                raise CorruptSnapshotError(path)
+            prefix = read(HEADER.size + LENGTH.size, length)
+        return cls(path, size, revision, saved_at, cluster_id, counts, checksum, version, prefix)
 
     @classmethod
     def peek(cls, path: Path) -> "SnapshotFile":
@@ -124,4 +136,4 @@ class SnapshotFile:
             "bytes": self.size,
             "events": sum(self.counts[name] for name in HISTORY) if self.has_history else None,
             "cluster_id": self.cluster_id,
-        }
+        } | ({"prefix": self.prefix.decode(errors="backslashreplace")} if self.prefix else {})

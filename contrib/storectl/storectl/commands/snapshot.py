@@ -4,14 +4,22 @@
   storectl snapshot save backups --keep 28 --history
   storectl snapshot status backup.snapshot
   storectl snapshot restore backup.snapshot
+  storectl snapshot save blue.snapshot --prefix /blue/
+  storectl snapshot restore blue.snapshot --prefix /blue/
+  storectl snapshot restore --prefix /blue/ --at '2026-03-01 09:30+00'
 
 The file is the same as that of "etcdctl snapshot save".  It holds resources,
 keys, leases, etcd users and optionally the history, but no PostgreSQL roles or
 grants.  Restoring requires a superuser, and a cluster or a first member without
 data.  If it is interrupted, repeat it.
+
+With --prefix, only the etcd keys of one tenant are saved.  They are restored into
+a live store, from such a file, a full snapshot or the history.  That needs the
+write-keys grant on the prefix, and leaves all other keys alone.
 """
 
-from argparse import ArgumentParser, Namespace
+import os
+from argparse import ArgumentParser, ArgumentTypeError, Namespace
 from collections.abc import Iterable, Iterator
 from contextlib import closing
 from dataclasses import replace
@@ -25,7 +33,7 @@ from storectl.database import Session, connect
 from storectl.errors import CommandError, Exit
 from storectl.output import Table, confirm, progress, report, warn
 from storectl.refounding import Refounding
-from storectl.snapshot_file import MEGABYTE, SnapshotFile, read_chunks
+from storectl.snapshot_file import MAX_PREFIX_BYTES, MEGABYTE, SnapshotFile, read_chunks
 
 # In the data directory.  Base backups skip files with this prefix.
 UPLOAD = "pgsql_tmp.store_snapshot"
@@ -47,11 +55,22 @@ RESTORED = """
 """
 
 
+def tenant_prefix(text: str) -> bytes:
+    """Without the slash, /blue would include the tenant /blue2."""
+    prefix = os.fsencode(text)
+    if not prefix.endswith(b"/") or len(prefix) > MAX_PREFIX_BYTES:
+        raise ArgumentTypeError(f"it must end with a slash, within {MAX_PREFIX_BYTES} bytes")
+    return prefix
+
+
 def configure(parser: ArgumentParser) -> None:
     actions = parser.add_subparsers(title="actions", metavar="ACTION", required=True)
     for run in (save, status, restore):
         action = actions.add_parser(run.__name__, help=run.__doc__, description=run.__doc__)
-        action.add_argument("file", type=Path)
+        action.add_argument("file", type=Path, nargs="?" if run is restore else None)
+        if run is not status:
+            text = "only the etcd keys with this prefix, which must end with a slash"
+            action.add_argument("--prefix", type=tenant_prefix, help=text)
         if run is save:
             text = "include the recent history, and that retained by kind"
             action.add_argument("--history", action="store_true", help=text)
@@ -62,6 +81,10 @@ def configure(parser: ArgumentParser) -> None:
         if run is restore:
             text = "the file is on the server already, which is faster than uploading it"
             action.add_argument("--on-server", action="store_true", help=text)
+            text = "with --prefix and no file: return to the state of this time in the history"
+            action.add_argument("--at", metavar="TIME", help=text)
+            text = "with --prefix: only show the plan"
+            action.add_argument("--dry-run", action="store_true", help=text)
         restores = run is restore
         arguments.define(action, run, connects=run is not status, confirms=restores, waits=restores)
 
@@ -112,8 +135,15 @@ def save(options: Namespace) -> Exit:
         backup_files.existing(path)  # to fail early
     elif options.keep < 1 or not path.is_dir():
         raise CommandError("--keep needs a positive count and a directory", code=Exit.USAGE)
+    if options.prefix and options.history:
+        raise CommandError("the snapshot of a prefix cannot have the history", code=Exit.USAGE)
     session = connect(options)
-    chunks = with_progress("saved", download(session, with_history=options.history))
+    if options.prefix:
+        from storectl.tenant import sources  # protobuf is slow to import
+
+        chunks = with_progress("saved", sources.save(session, options.prefix))
+    else:
+        chunks = with_progress("saved", download(session, with_history=options.history))
     with backup_files.received(path if is_dated else path.parent, chunks) as file:
         # A server of release 0.2 does not name its cluster in the file.
         new = replace(file, cluster_id=file.cluster_id or session.cluster_id())
@@ -191,12 +221,28 @@ def check_contents(job: Refounding, file: SnapshotFile, *, is_resumed: bool) -> 
 
 
 def restore(options: Namespace) -> Exit:
-    """Restore a snapshot on one member of an empty cluster, and rebuild the others from it."""
+    """Restore a snapshot into an empty cluster, or one prefix into a live one."""
+    if (options.file is None) == (options.at is None):
+        raise CommandError("either a file or --at is required", code=Exit.USAGE)
+    if options.on_server if options.prefix else options.at or options.dry_run:
+        message = "--at and --dry-run require --prefix, and --on-server excludes it"
+        raise CommandError(message, code=Exit.USAGE)
+    if options.prefix:
+        from storectl.tenant import restoring  # protobuf is slow to import
+
+        return restoring.run(options)
+    return restore_all(options)
+
+
+def restore_all(options: Namespace) -> Exit:
+    """Restore on one member of an empty cluster, and rebuild the others from it."""
     file = None if options.on_server else SnapshotFile.verify(options.file)
     session = connect(options)
     if not session.is_superuser():
         raise CommandError("restoring requires a superuser", "Use --certs certs/admin.")
     file = file or peek_on_server(session, options.file)
+    if file.prefix:
+        raise CommandError(f"{file.path} has only one prefix", "Restore it with --prefix.")
     with Refounding(session, f"restore {file.checksum.hex()}", options.timeout) as job:
         is_resumed = job.is_founded
         try:

@@ -13,12 +13,13 @@ import psycopg2
 
 from storectl.errors import CommandError
 from storectl.etcd import Compacted, shown
+from storectl.etcd_calls import decode
 from storectl.etcd_messages import delete, pb, put
 from storectl.mirror import revisions, rollback
 from storectl.mirror.feed import Feed
 from storectl.mirror.follower import Follower
 from storectl.mirror.locks import LockOrder
-from storectl.mirror.target import FLUSH_REQUESTS, Stored, decode
+from storectl.mirror.target import FLUSH_REQUESTS, Stored
 
 # Longer than the 2 s between the leader election writes of Kubernetes' controllers.
 QUIET_SECONDS = 2.5

@@ -1,4 +1,4 @@
-"""Writes to the store, through the SQL entry point of the etcd API.
+"""Writes a mirror's copy to the store.
 
 A mirror's checkpoint is a key.  Every transaction compares and replaces it, so data and position
 change together, and nothing is applied twice or out of order, whichever process crashes.
@@ -8,10 +8,8 @@ the prefix that do not compare the checkpoint.
 Release 0.2 rejects a checkpoint with unknown fields, so newer state is kept in notes beside it.
 """
 
-import io
 import json
 import secrets
-import struct
 import time
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
@@ -19,30 +17,15 @@ from typing import NamedTuple
 
 from storectl.database import Session
 from storectl.errors import CommandError
-from storectl.etcd import MIRROR_RECORDS, shown, status_error
-from storectl.etcd_messages import COMPARE_VALUE, Message, classes_of, delete, pb, prefix_end, put
+from storectl.etcd import MIRROR_RECORDS, shown
+from storectl.etcd_calls import EtcdCalls, decode
+from storectl.etcd_messages import COMPARE_VALUE, Message, delete, pb, prefix_end, put
 
 BATCH_OPS = 120
 FLUSH_BYTES = 2_000_000
 FLUSH_REQUESTS = 100
 OP_FRAMING = 5  # bytes around an operation in a request
-RETRYABLE_CODES = (4, 14)  # DEADLINE_EXCEEDED and UNAVAILABLE
-SQL_ERROR = 255  # in place of a status code; an SQLSTATE and a message follow
 UNVERIFIED = "unverified"  # a gap that leaves no record, unless it gets another reason
-
-# psycopg2 puts parameters into the statement text, where logs and pg_stat_activity would show
-# Secrets.  COPY keeps them out.
-SETUP = """
-    SET default_transaction_isolation = 'read committed'; SET jit = off;
-    CREATE TEMPORARY TABLE requests (n integer, request bytea) ON COMMIT DELETE ROWS;
-    ALTER TABLE requests ALTER request SET STORAGE EXTERNAL
-"""
-SUBMIT = """
-    SELECT store_internal.etcd_calls(array_agg(%s::text), array_agg(request ORDER BY n),
-        array_agg(NULL::text)) AS answer FROM pg_temp.requests
-"""
-COPY_HEADER = b"PGCOPY\n\xff\r\n\0" + bytes(8)
-COPY_ROW = struct.Struct(">hiii")
 
 
 class Conflict(CommandError):
@@ -79,28 +62,13 @@ def key_of(op: Message) -> bytes:
     return bytes(op.put.key or op.delete.key)
 
 
-def decode(method: str, answer: bytes) -> Message:
-    """Return the response in an answer of etcd_calls(), or raise its error."""
-    if answer[0] == 0:
-        return classes_of(method)[1].FromString(answer[1:])
-    text = answer[1:].decode(errors="replace")
-    can_retry = answer[0] in RETRYABLE_CODES or (answer[0] == SQL_ERROR and text.startswith("RS5"))
-    text = text[5:] if answer[0] == SQL_ERROR else text
-    error = status_error("store", "UNAVAILABLE" if can_retry else "FAILED", text)
-    if "permission denied" in text:
-        error.hint = f'Grant write-keys on the prefix, and on "{shown(MIRROR_RECORDS)}PREFIX".'
-    raise error
-
-
-class Target:
+class Target(EtcdCalls):
     """The copy of one prefix.  After an error, only load() makes it usable again."""
 
     def __init__(self, session: Session, prefix: bytes) -> None:
-        self.session = session
+        super().__init__(session)
         self.prefix = prefix
         self.key = MIRROR_RECORDS + prefix
-        session.rows(SETUP)
-        self.submitted = 0
         setting = "SELECT setting::int FROM pg_settings WHERE name = %s"
         self.max_bytes: int = session.value(setting, "store.etcd_max_request_bytes")
         self.max_ops: int = session.value(setting, "store.etcd_max_txn_ops")
@@ -110,23 +78,6 @@ class Target:
 
     def now(self) -> float:
         return time.time() + self.clock_offset
-
-    def submit(self, method: str, requests: Sequence[bytes]) -> list[bytes]:
-        self.submitted += 1
-        if self.submitted % 1000 == 0:
-            # Autovacuum cannot freeze a temporary table, and this session may last for months.
-            self.session.rows("TRUNCATE pg_temp.requests")
-        rows = (COPY_ROW.pack(2, 4, n, len(data)) + data for n, data in enumerate(requests))
-        stream = io.BytesIO(b"".join([COPY_HEADER, *rows, b"\xff\xff"]))
-        with self.session.connection as connection, connection.cursor() as cursor:
-            cursor.copy_expert("COPY pg_temp.requests FROM STDIN (FORMAT binary)", stream, 1 << 18)
-            return [bytes(row["answer"]) for row in self.session.rows(SUBMIT, method)]
-
-    def call(self, method: str, /, **fields: object) -> Message:
-        """Send a request that contains no value."""
-        request = classes_of(method)[0](**fields).SerializeToString()
-        query = "SELECT store_internal.etcd_call(%s, %s)"
-        return decode(method, bytes(self.session.value(query, method, request)))
 
     def load(self) -> None:
         """Read the checkpoint, and discard all that is not written yet."""

@@ -1,0 +1,72 @@
+"""Limit the etcd keys with a prefix, and show their usage.
+
+  storectl quota set /blue/ --max-keys 100000 --max-size 2GB
+  storectl quota list
+  storectl quota remove /blue/
+
+"set" replaces both limits; without any, the prefix is only counted.  Changes
+need the admin grant, and "list" the monitor grant.
+"""
+
+import os
+from argparse import ArgumentParser, Namespace
+
+from storectl import arguments
+from storectl.database import Session, connect
+from storectl.errors import CommandError, Exit
+from storectl.output import Table, report, warn
+
+HEADER = ("PREFIX", "KEYS", "MAX KEYS", "SIZE", "MAX SIZE", "STATUS")
+QUOTAS = """
+    SELECT *, pg_size_pretty(bytes) AS size, pg_size_pretty(max_bytes) AS max_size,
+        CASE WHEN keys >= max_keys OR bytes >= max_bytes THEN 'full'
+            WHEN is_nearly_full THEN 'nearly full' ELSE 'OK' END AS status
+    FROM store.quotas
+"""
+
+
+def configure(parser: ArgumentParser) -> None:
+    actions = parser.add_subparsers(title="actions", metavar="ACTION", required=True)
+    for name, run in (("set", set_quota), ("list", list_quotas), ("remove", remove_quota)):
+        action = actions.add_parser(name, help=run.__doc__, description=run.__doc__)
+        if run is not list_quotas:
+            action.add_argument("prefix", type=os.fsencode)
+        if run is set_quota:
+            action.add_argument("--max-keys", type=int, metavar="COUNT", help="limit of keys")
+            text = "limit of keys and values, uncompressed, such as 2GB"
+            action.add_argument("--max-size", metavar="SIZE", help=text)
+        arguments.define(action, run)
+
+
+def open_session(options: Namespace) -> Session:
+    session = connect(options)
+    if session.version() in ("0.1", "0.2"):
+        hint = "Run ALTER EXTENSION store UPDATE on all members."
+        raise CommandError("quotas require version 0.3 of the extension", hint)
+    return session
+
+
+def set_quota(options: Namespace) -> Exit:
+    """Count the keys with a prefix, and replace their limits."""
+    if options.prefix and not options.prefix.endswith(b"/"):
+        warn("a prefix without a final slash also covers tenants with longer names")
+    limits = {"max_keys": options.max_keys, "max_size": options.max_size}
+    query = "SELECT store.set_quota(%s, %s, %s)"
+    open_session(options).rows(query, options.prefix, *limits.values())
+    report(options, limits, "the quota is set")
+    return Exit.OK
+
+
+def list_quotas(options: Namespace) -> Exit:
+    """Show each prefix's keys and bytes against its limits."""
+    rows = open_session(options).rows(QUOTAS)
+    names = [title.lower().replace(" ", "_") for title in HEADER]
+    report(options, rows, Table().format([HEADER, *([row[n] for n in names] for row in rows)]))
+    return Exit.OK
+
+
+def remove_quota(options: Namespace) -> Exit:
+    """Stop counting and limiting a prefix.  Its keys stay."""
+    existed = open_session(options).value("SELECT store.remove_quota(%s)", options.prefix)
+    report(options, {"existed": existed}, "removed" if existed else "there is no such quota")
+    return Exit.OK

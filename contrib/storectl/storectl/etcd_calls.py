@@ -1,0 +1,69 @@
+"""Requests to the store, through the SQL entry point of the etcd API."""
+
+import io
+import struct
+from collections.abc import Sequence
+
+from storectl.database import Session
+from storectl.etcd import MIRROR_RECORDS, shown, status_error
+from storectl.etcd_messages import Message, classes_of
+
+RETRYABLE_CODES = (4, 14)  # DEADLINE_EXCEEDED and UNAVAILABLE
+SQL_ERROR = 255  # in place of a status code; an SQLSTATE and a message follow
+
+# psycopg2 puts parameters into the statement text, where logs and pg_stat_activity would show
+# Secrets.  COPY keeps them out.
+SETUP = """
+    SET default_transaction_isolation = 'read committed'; SET jit = off;
+    CREATE TEMPORARY TABLE requests (n integer, request bytea) ON COMMIT DELETE ROWS;
+    ALTER TABLE requests ALTER request SET STORAGE EXTERNAL
+"""
+SUBMIT = """
+    SELECT store_internal.etcd_calls(array_agg(%s::text), array_agg(request ORDER BY n),
+        array_agg(NULL::text)) AS answer FROM pg_temp.requests
+"""
+COPY_HEADER = b"PGCOPY\n\xff\r\n\0" + bytes(8)
+COPY_ROW = struct.Struct(">hiii")
+
+
+def decode(method: str, answer: bytes) -> Message:
+    """Return the response in an answer of etcd_calls(), or raise its error."""
+    if answer[0] == 0:
+        return classes_of(method)[1].FromString(answer[1:])
+    text = answer[1:].decode(errors="replace")
+    can_retry = answer[0] in RETRYABLE_CODES or (answer[0] == SQL_ERROR and text.startswith("RS5"))
+    text = text[5:] if answer[0] == SQL_ERROR else text
+    error = status_error("store", "UNAVAILABLE" if can_retry else "FAILED", text)
+    if "permission denied" in text:
+        error.hint = f'Grant write-keys on the prefix, and on "{shown(MIRROR_RECORDS)}PREFIX".'
+    raise error
+
+
+def call(session: Session, method: str, /, **fields: object) -> Message:
+    """Send a request that contains no value."""
+    request = classes_of(method)[0](**fields).SerializeToString()
+    query = "SELECT store_internal.etcd_call(%s, %s)"
+    return decode(method, bytes(session.value(query, method, request)))
+
+
+class EtcdCalls:
+    """Sends many requests at once, and keeps their values out of the server's log."""
+
+    def __init__(self, session: Session) -> None:
+        self.session = session
+        self.submitted = 0
+        session.rows(SETUP)
+
+    def submit(self, method: str, requests: Sequence[bytes]) -> list[bytes]:
+        self.submitted += 1
+        if self.submitted % 1000 == 0:
+            # Autovacuum cannot freeze a temporary table, and this session may last for months.
+            self.session.rows("TRUNCATE pg_temp.requests")
+        rows = (COPY_ROW.pack(2, 4, n, len(data)) + data for n, data in enumerate(requests))
+        stream = io.BytesIO(b"".join([COPY_HEADER, *rows, b"\xff\xff"]))
+        with self.session.connection as connection, connection.cursor() as cursor:
+            cursor.copy_expert("COPY pg_temp.requests FROM STDIN (FORMAT binary)", stream, 1 << 18)
+            return [bytes(row["answer"]) for row in self.session.rows(SUBMIT, method)]
+
+    def call(self, method: str, /, **fields: object) -> Message:
+        return call(self.session, method, **fields)

@@ -1,0 +1,1 @@
+"""Backup and restore of the etcd keys with one prefix."""

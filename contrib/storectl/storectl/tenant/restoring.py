@@ -1,0 +1,225 @@
+"""Makes the keys with a prefix equal to those of a file, or of a time, in a live store.
+
+The differences are written like any client's changes, so other tenants notice nothing.  There is
+no progress to keep: a repeated command finds fewer differences.
+"""
+
+import hashlib
+import tempfile
+from argparse import Namespace
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator
+from contextlib import ExitStack
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import NamedTuple
+
+from storectl.database import Session, connect
+from storectl.errors import CommandError, Exit
+from storectl.etcd import shown
+from storectl.etcd_calls import EtcdCalls, decode
+from storectl.etcd_messages import Message, delete, pb, put
+from storectl.output import Table, confirm, progress, report, warn
+from storectl.snapshot_file import SnapshotFile
+from storectl.tenant import records, sources
+from storectl.tenant.records import Key, Lease
+from storectl.tenant.sources import Scope
+
+BATCH_REQUESTS = 100
+BATCH_BYTES = 1_000_000
+PROGRESS_KEYS = 10_000
+SHOWN_DIRECTORIES = 40
+ACTIONS = ("create", "replace", "delete", "keep")
+
+LIVE = f"SELECT key, sha256(value), length(value), lease FROM store.keys WHERE {sources.IN_SCOPE}"
+QUOTAS = """
+    SELECT prefix, keys + %(keys)s AS keys, max_keys, bytes + %(bytes)s AS bytes, max_bytes
+    FROM store.quotas WHERE position(prefix::bytea IN %(prefix)s) = 1
+        AND (%(keys)s > 0 AND keys + %(keys)s > max_keys
+            OR %(bytes)s > 0 AND bytes + %(bytes)s > max_bytes)
+"""
+
+
+class State(NamedTuple):
+    digest: bytes
+    size: int
+    lease: int
+
+
+@dataclass
+class Plan:
+    wanted: dict[bytes, State]
+    live: dict[bytes, State]
+    grants: dict[int, int] = field(default_factory=dict)  # the TTLs of leases that have ended
+
+    def action(self, key: bytes) -> str:
+        if key not in self.wanted:
+            return "delete"
+        if key not in self.live:
+            return "create"
+        return "keep" if self.wanted[key] == self.live[key] else "replace"
+
+    def actions(self) -> Iterator[tuple[bytes, str]]:
+        return ((key, self.action(key)) for key in sorted(self.wanted.keys() | self.live.keys()))
+
+    def grows(self, key: bytes) -> bool:
+        return key not in self.live or self.wanted[key].size > self.live[key].size
+
+
+def read_live(session: Session, scope: Scope) -> dict[bytes, State]:
+    sources.check_readable(session, scope.prefix)
+    with session.connection.cursor() as cursor:
+        cursor.execute(LIVE, scope.arguments())
+        return {bytes(key): State(bytes(digest), *rest) for key, digest, *rest in cursor}
+
+
+def make_plan(session: Session, file: SnapshotFile, scope: Scope) -> Plan:
+    wanted, ttls = {}, {}
+    for record in records.read(file, scope.prefix):
+        if isinstance(record, Lease):
+            ttls[record.id] = record.ttl
+        else:
+            digest = hashlib.sha256(record.value).digest()
+            wanted[record.key] = State(digest, len(record.value), record.lease)
+    if not wanted:
+        message = f"no key has the prefix {shown(scope.prefix)} there; nothing was changed"
+        raise CommandError(message, "To delete the tenant, use etcdctl del --prefix.")
+
+    live = read_live(session, scope)
+    leases = {state.lease for state in wanted.values()} - {0}
+    ended = {lease for lease in leases if sources.granted_ttl(session, lease) == 0}
+    expired = {lease for lease in ended if not ttls.get(lease)}
+    kept = {key: state for key, state in wanted.items() if state.lease not in expired}
+    if len(kept) < len(wanted):
+        progress(f"skipping {len(wanted) - len(kept)} keys whose leases have ended")
+    return Plan(kept, live, {lease: ttls[lease] for lease in ended - expired})
+
+
+def describe(plan: Plan, prefix: bytes) -> str:
+    """Count by the first part after the prefix, which is the resource or its API group."""
+    counts: dict[bytes, Counter[str]] = defaultdict(Counter)
+    for key, action in plan.actions():
+        counts[key[len(prefix) :].partition(b"/")[0]][action] += 1
+    changed = [name for name, count in counts.items() if count.keys() != {"keep"}]
+    rows: list[list[object]] = [["KEYS", *map(str.upper, ACTIONS)]]
+    for name in changed[:SHOWN_DIRECTORIES]:
+        rows.append([shown(prefix + name), *(counts[name][action] for action in ACTIONS)])
+    total = sum(counts.values(), Counter())
+    return Table().format([*rows, ["total", *(total[action] for action in ACTIONS)]])
+
+
+def check_quotas(session: Session, plan: Plan, prefix: bytes) -> None:
+    """Only a role that can monitor learns of this before it is halfway through."""
+    if not session.value("SELECT has_table_privilege(to_regclass('store.quotas'), 'SELECT')"):
+        return
+
+    def size(states: dict[bytes, State]) -> int:
+        return sum(len(key) + state.size for key, state in states.items())
+
+    growth = {
+        "keys": len(plan.wanted) - len(plan.live),
+        "bytes": size(plan.wanted) - size(plan.live),
+    }
+    for quota in session.named_rows(QUOTAS, growth | {"prefix": prefix}):
+        raise CommandError(
+            f"{quota['keys']} keys of {quota['bytes']} bytes would exceed the quota of"
+            f" {quota['prefix']}; nothing was changed",
+            'Raise it with "storectl quota set".',
+        )
+
+
+def operations(plan: Plan, file: SnapshotFile, prefix: bytes) -> Iterator[Message]:
+    """What frees space comes first, so that a quota refuses nothing that fits in the end."""
+    yield from (delete(key) for key, action in plan.actions() if action == "delete")
+    for grows in (False, True):
+        for record in records.read(file, prefix):
+            if (
+                isinstance(record, Key)
+                and record.key in plan.wanted
+                and plan.action(record.key) != "keep"
+                and plan.grows(record.key) == grows
+            ):
+                yield put(record.key, value=record.value, lease=record.lease)
+
+
+def batches(ops: Iterable[Message]) -> Iterator[list[bytes]]:
+    """Each key gets a revision, because a Kubernetes watch resumes only between revisions."""
+    batch: list[bytes] = []
+    for op in ops:
+        batch.append(pb.TxnRequest(success=[op]).SerializeToString())
+        if len(batch) == BATCH_REQUESTS or sum(map(len, batch)) >= BATCH_BYTES:
+            yield batch
+            batch = []
+    if batch:
+        yield batch
+
+
+def write(session: Session, plan: Plan, file: SnapshotFile, prefix: bytes) -> None:
+    calls, done = EtcdCalls(session), 0
+    for lease, ttl in plan.grants.items():
+        calls.call("Lease/LeaseGrant", id=lease, ttl=ttl)
+    for batch in batches(operations(plan, file, prefix)):
+        for answer in calls.submit("KV/Txn", batch):
+            # A short lease can end before its keys are written, as it would soon after.
+            if not answer.endswith(b"requested lease not found"):
+                decode("KV/Txn", answer)
+        if done // PROGRESS_KEYS != (done := done + len(batch)) // PROGRESS_KEYS:
+            progress(f"wrote {done} keys")
+
+
+def check_result(session: Session, plan: Plan, scope: Scope) -> None:
+    """Keys with a lease come and go by themselves."""
+    result = Plan(plan.wanted, read_live(session, scope))
+    wrong = [
+        key
+        for key, action in result.actions()
+        if action != "keep" and not (result.wanted.get(key) or result.live[key]).lease
+    ]
+    if wrong:
+        raise CommandError(
+            f"{len(wrong)} keys were changed by another client, such as {shown(wrong[0])}",
+            "Stop the tenant's API servers, and repeat the command.",
+            Exit.DEGRADED,
+        )
+
+
+def spool_past(session: Session, options: Namespace, path: Path) -> Scope:
+    """Write the past to a file, because the restore itself may push it out of the history."""
+    sources.check_readable(session, options.prefix)
+    with session.connection, path.open("wb") as stream:
+        session.rows("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
+        scope, revision = sources.find_past(session, options.prefix, options.at)
+        keys = sources.past(session, scope, revision)
+        stream.writelines(records.write(options.prefix, revision, None, keys))
+    if scope.origin is not None:
+        others = ", ".join(["keys that hold no object", *scope.lacking])
+        warn(f"only retained objects are known of that time; these stay as they are: {others}")
+    return scope
+
+
+def run(options: Namespace) -> Exit:
+    prefix: bytes = options.prefix
+    with ExitStack() as stack:
+        session = connect(options)
+        path, scope = options.file, Scope(prefix)
+        if path is None:
+            path = Path(stack.enter_context(tempfile.NamedTemporaryFile()).name)
+            scope = spool_past(session, options, path)
+        file = SnapshotFile.verify(path)
+        if not prefix.startswith(file.prefix or b""):
+            raise CommandError(f"{path} has only the prefix {shown(file.prefix or b'')}")
+
+        plan = make_plan(session, file, scope)
+        counts = Counter(action for _, action in plan.actions())
+        result = {action: counts[action] for action in ACTIONS} | {"revision": file.revision}
+        check_quotas(session, plan, prefix)
+        if options.dry_run:
+            report(options, result, describe(plan, prefix))
+            return Exit.OK
+        if counts.keys() - {"keep"}:
+            progress(f"plan:\n{describe(plan, prefix)}")
+            confirm(options, "The tenant's API servers should be stopped meanwhile.")
+            write(session, plan, file, prefix)
+            check_result(session, plan, scope)
+    report(options, result, f"{shown(prefix)} is as it was at revision {file.revision}")
+    return Exit.OK

@@ -1,0 +1,138 @@
+# One prefix is saved, restored and rolled back in a live store, and nothing else changes.
+
+use strict;
+use warnings;
+
+use KeyObjects;
+use PostgreSQL::Test::Utils;
+use StoreCluster;
+use Storectl qw(storectl succeeds fails);
+use StorectlGuards qw(refuses answer keys_of files);
+use Test::More;
+
+my $node = StoreCluster->server('node', conf => 'fsync = off');
+my $directory = PostgreSQL::Test::Utils::tempdir();
+my ($own, $full) = map { "$directory/$_.snapshot" } qw(blue full);
+my @admin = ('--dsn', $node->connstr('postgres'));
+my @blue = ('--dsn', $node->connstr('postgres') . ' user=blue');
+my @restore = (qw(snapshot restore --prefix /blue/), @blue);
+
+sub sql { my ($query) = @_; return $node->safe_psql('postgres', $query) }
+sub blue { return keys_of($node, '^/blue/') }
+sub everything { return keys_of($node, '') }
+
+sub others
+{
+	return sql(q{SELECT * FROM store.keys WHERE key NOT LIKE '/blue/%' ORDER BY key;
+		SELECT * FROM store.key_events WHERE key NOT LIKE '/blue/%' ORDER BY revision;
+		SELECT cluster_id, compacted_revision FROM store.status});
+}
+
+sub damage
+{
+	return sql(q{SELECT del('/blue/configmaps/shop/a'), put('/blue/plain', 'a longer value'),
+		put('/blue/configmaps/shop/new', object('ConfigMap', 'shop', 'new')),
+		etcd('Lease/LeaseRevoke', ARRAY[pb(1, 7)])});
+}
+
+sql(q{CREATE EXTENSION store; CREATE ROLE blue LOGIN; ALTER ROLE blue SET log_statement = 'all';
+	SELECT store.grant_keys('blue', 'write', '/blue/'), store.grant_monitor('blue')});
+KeyObjects::install($node);
+sql(<<'SQL');
+SELECT store.retain(NULL, '1 day', origin => '/blue', except_kinds => '{Event}');
+SELECT store.put(object('Note', 'shop', 'a')), etcd('Lease/LeaseGrant',
+	ARRAY[pb(1, 9999) || pb(2, 7)]);
+SELECT put(tenant || '/configmaps/shop/a', object('ConfigMap', 'shop', 'a', '{"data": "hunter2"}')),
+	put(tenant || '/plain', 'v') FROM unnest('{/blue, /blue2, /green}'::text[]) AS tenant;
+SELECT put('/blue/many/' || i, '') FROM generate_series(1, 150) AS i;
+SELECT etcd('KV/Put', ARRAY[pb(1, '/blue/events/shop/e') || pb(2,
+	object('Event', 'shop', 'e')::text) || pb(3, 7)]);
+SQL
+my ($original, $others, $then) = (blue(), others(), sql('SELECT clock_timestamp()'));
+
+like(succeeds([ qw(snapshot save --prefix /blue/), $own, @blue ], 'a tenant saves its keys'),
+	qr{\s 0 \s+ 153 \s+ 1 \s .* /blue/$}mx, 'and no others');
+succeeds([ qw(snapshot save --history), $full, @admin ], 'a full snapshot');
+my $saved = sub { files($directory) };
+refuses($saved, [ qw(snapshot save --prefix /green/), "$directory/x", @blue ], 1,
+	qr/permission \s denied/x,
+	"another tenant's prefix");
+refuses($saved, [ qw(snapshot save --prefix /blue/), $full, @blue ], 1, qr/the \s whole \s store/x,
+	'a prefix in place of a full snapshot');
+refuses($saved, [ qw(snapshot save --prefix /green/), $own, @admin ], 1, qr/another \s prefix/x,
+	'or of another prefix');
+refuses($saved, [ qw(snapshot save --prefix /typo/), "$directory/x", @admin ], 1, qr/no \s key/x,
+	'a prefix without keys');
+mkdir "$directory/dated";
+succeeds([ qw(snapshot save --keep 1 --prefix), $_, "$directory/dated", @admin ],
+	"a dated file of $_")
+  for '/blue/', '/green/';
+is(scalar(() = glob "$directory/dated/*"), 2, "--keep deletes no other tenant's file");
+
+for my $file ($own, $full)
+{
+	damage();
+	like(succeeds([ @restore, $file, '--dry-run' ], 'a dry run'),
+		qr/^total \s+ 2 \s+ 1 \s+ 1 \s+ 150$/mx, 'shows the plan');
+	refuses(\&everything, [ @restore, $file ], 5, qr/plan: .* configmaps/sx,
+		'an unconfirmed restore');
+	succeeds([ @restore, $file, '--yes' ], 'a tenant restores its keys');
+	is(blue(), $original, 'as they were');
+	is(sql(q{SELECT ttl FROM store.keys JOIN store.leases ON id = lease}), 9999,
+		'with their leases');
+}
+my $revision = sql('SELECT store.barrier()');
+succeeds([ @restore, $own ], 'repeating it');
+is(sql('SELECT store.barrier()'), $revision, 'writes nothing');
+is(others(), $others, 'other tenants keep their keys and their history');
+unlike(slurp_file($node->logfile) =~ s/.*? \b etcd_call \b//rsx, qr/hunter2|68756e74657232/x,
+	'values are not logged');
+
+damage();
+refuses(\&everything, [ qw(snapshot restore -y --prefix /blue), $full, @admin ], 2, qr/slash/x,
+	'a prefix that includes /blue2');
+refuses(\&everything, [ qw(snapshot restore -y --prefix /), $own, @admin ], 1,
+	qr/only \s the \s prefix/x,
+	'a prefix that is wider than the file');
+sql(q{SELECT put('/late/a', 'v')});
+refuses(\&everything, [ qw(snapshot restore -y --prefix /late/), $full, @admin ], 1, qr/no \s key/x,
+	'a file that lacks the tenant');
+refuses(\&everything, [ qw(snapshot restore -y --prefix /green/), $full, @blue ], 1,
+	qr/permission \s denied/x, 'another tenant');
+refuses(\&everything, [ qw(snapshot restore -y), $own, @admin ], 1, qr/with \s --prefix/x,
+	'the file of a prefix as a whole store');
+
+succeeds([ qw(quota set /blue/ --max-keys 152), @admin ], 'storectl sets a quota');
+like(succeeds([ qw(quota list), @blue ], 'and lists it'), qr{^/blue/ \s+ 152 \s+ 152 \s .* full$}mx,
+	'as full');
+refuses(\&everything, [ @restore, $own, '-y' ], 1, qr/exceed \s the \s quota/x,
+	'a restore that does not fit');
+succeeds([ qw(quota set /blue/ --max-keys 153), @admin ], 'with just enough space');
+like(answer([ @restore, $own ], 'y', sub { sql(q{SELECT put('/blue/many/1', 'x')}) }),
+	qr/1 \s keys \s were \s changed .* Stop/sx, 'a concurrent write is reported');
+succeeds([ @restore, $own, '-y' ], 'the repeated command');
+is(blue(), $original, 'finishes the job');
+succeeds([ qw(quota remove /blue/), @admin ], 'the quota is removed');
+
+# The history
+my $durable = $original =~ s{^/blue/events/ .* \n}{}mrx;
+damage();
+refuses(\&everything, [ @restore, '-y', '--at', $_->[0] ], @$_[ 1, 2 ], "--at $_->[0]")
+  for [ 'now', 2, qr/date/x ], [ '2999-01-01', 1, qr/future/x ], [ '2001-01-01', 1, qr/before/x ];
+succeeds([ @restore, '-y', '--at', $then ], 'a tenant is rolled back to a time');
+is(blue(), $durable, 'without the keys whose lease has ended');
+
+damage();
+sql(q{SELECT put('/blue/events/shop/late', object('Event', 'shop', 'late'))});
+$node->append_conf('postgresql.conf', 'store.history_retention = 0');
+$node->reload;
+$node->poll_query_until('postgres',
+	q{SELECT compacted_revision >= (SELECT max(mod_revision) FROM store.keys) FROM store.status})
+  or die 'no compaction';
+my ($status, undef, $errors) = storectl(@restore, '-y', '--at', $then);
+like("$status $errors", qr/^0 \s warning: \s only \s retained .* Event/x, 'and to a retained one');
+is( keys_of($node, '^/blue/(con|plain|ev)') =~ s/[|] [{] .*//grx,
+	"/blue/configmaps/shop/a\n/blue/events/shop/late\n/blue/plain|a longer value",
+	'which leaves alone what is not retained');
+
+done_testing();
