@@ -184,6 +184,7 @@ help:
 	@echo 'make kubernetes-compare  the same CRDs and objects through SQL and kube-apiserver'
 	@echo 'make kubernetes-validation  mistakes in real manifests, through SQL and kube-apiserver'
 	@echo 'make drill           Kubernetes and Patroni through reloads, restarts and replacements'
+	@echo 'make tenant-drill    two control planes beside tenants that misbehave, on store and etcd'
 	@echo 'make operator-torture  storectl commands and machine failures at random (SEEDS=n)'
 	@echo 'make patroni         Patroni, with the endpoint for its etcd'
 	@echo 'make container       build contrib/container, and run three members of it (as root)'

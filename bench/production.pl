@@ -11,7 +11,8 @@ use List::Util qw(max min);
 use Measure qw(report observe measure median table summarize plot);
 use PostgreSQL::Test::Utils;
 use Systems qw(slow_down start_systems start_program postmaster processes only_on time_crash
-  time_join add_store_server);
+  time_join add_store_server call);
+use Tenants qw(drill);
 use Test::More;
 
 my $rounds = $ENV{ROUNDS} // 5;
@@ -399,19 +400,62 @@ sub leases
 	return;
 }
 
+# etcd's figure comes first.
+sub requires_near_etcd
+{
+	my ($title, $what, @runs) = @_;
+
+	requires({ title => $title }, "$what / etcd", $runs[-1]{$what} / $runs[0]{$what}, '<=', 2)
+	  if $runs[0]{name} eq 'etcd';
+	return;
+}
+
+sub delete_beside
+{
+	my ($system, $workload, $kind, $count) = @_;
+	my @lease = $workload eq 'revoke' ? '-ttl=3600' : ();
+
+	fill($system, "-kind=$kind", "-count=$count", @lease);
+	my $run = load($system, "-kind=$kind", $workload);
+
+	report("%-5s %s: %.1f s, peak %d MB, %d elections; "
+		  . "a neighbor's slowest write %.2f s, event %.2f s, %d failed", $system->{name},
+		  $workload,
+		  @$run{qw(seconds memory elections write event failures)});
+	return $run;
+}
+
 sub deletion
 {
 	my $count = $ENV{OBJECTS} // 1_000_000;
 
-	for my $workload (qw(delete revoke))
+	for my $case ([ delete => pods => int($count * 0.06) ], [ delete => blobs => $count ],
+		[ revoke => blobs => $count ])
 	{
-		my $filled = load($store, "-count=$count", qw(-kind=blobs -clients=4 -ttl=3600 fill));
-		my $run = load($store, '-kind=blobs', $workload);
-
-		report('%s of %d keys of %d bytes: %.1f s, peak %d MB, %d elections',
-			$workload, $count, $filled->{bytes}, @$run{qw(seconds memory elections)});
-		$cluster->sql_everywhere(q{SET store.request_timeout = '10min'; SELECT store.barrier()});
+		requires_near_etcd("@$case", 'write', map { delete_beside($_, @$case) } @systems);
 	}
+	return;
+}
+
+sub resume
+{
+	my $start = { key => EtcdCluster::b64('/start') };
+	my %revision = map { $_->{name} => call($_->{urls}[0], 'kv/put',
+		$start)->{header}{revision} } @systems;
+	my %seconds;
+
+	fill($_, '-kind=leases', '-count=' . ($ENV{OBJECTS} // 200_000)) for @systems;
+	for my $system ((@systems) x $rounds)
+	{
+		my $run = load($system, '-kind=blobs', "-from-revision=$revision{$system->{name}}",
+			'resume');
+
+		push @{ $seconds{ $system->{name} } }, $run->{event};
+		report("%-5s a neighbor's first event after %.3f s, all 300 watchers after %.3f s",
+			@$run{qw(name event seconds)});
+	}
+	requires_near_etcd('behind 300 stale watchers', 'event',
+		map { { name => $_->{name}, event => median(@{ $seconds{ $_->{name} } }) } } @systems);
 	return;
 }
 
@@ -426,7 +470,9 @@ my %cases = (
 	large => [ \&large, 3, 'etcd' ],
 	scale => [ \&scale, 1 ],
 	leases => [ \&leases, 3 ],
-	delete => [ \&deletion, 3 ]);
+	delete => [ \&deletion, 3, 'etcd' ],
+	resume => [ \&resume, 3, 'etcd' ],
+	tenants => [ sub { drill($cluster, @systems) }, 3, 'etcd' ]);
 my ($case, @setup) = @{ $cases{ $ENV{BENCH_CASE} } // croak "unknown case $ENV{BENCH_CASE}" };
 
 slow_down(@{ $DELAYS{ $ENV{BENCH_CASE} } }) if $DELAYS{ $ENV{BENCH_CASE} };

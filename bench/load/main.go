@@ -7,10 +7,12 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"flag"
 	"log"
 	"os"
+	"os/signal"
 	"slices"
 	"strings"
 	"sync"
@@ -24,7 +26,9 @@ import (
 
 var (
 	endpoints = flag.String("endpoints", "", "URLs, separated by commas")
-	directory = flag.String("tls", "", "directory with ca.crt, app.crt and app.key")
+	directory = flag.String("tls", "", "directory with ca.crt, ROLE.crt and ROLE.key")
+	role      = flag.String("role", "app", "name of the client certificate")
+	tenant    = flag.String("tenant", "", "replaces /registry in the keys")
 	kindName  = flag.String("kind", "pods", "pods, leases or blobs")
 	count     = flag.Int("count", 20000, "number of objects or etcd leases")
 	clients   = flag.Int("clients", 64, "concurrent requests")
@@ -37,7 +41,13 @@ var (
 	limit       = flag.Int("limit", 500, "objects in a page of list")
 	pages       = flag.Int("pages", 0, "number of pages after which list stops")
 	anyRevision = flag.Bool("any-revision", false, "update only compares that the key exists")
+
+	watchers     = flag.Int("watchers", 300, "number of watchers that resume and stale resume")
+	fromRevision = flag.Int64("from-revision", 0, "revision from which they do")
 )
+
+// Workloads without a fixed length end at SIGINT.
+var interrupted, _ = signal.NotifyContext(context.Background(), os.Interrupt)
 
 type figures map[string]float64
 
@@ -89,22 +99,40 @@ func (r run) repeat(total int, operation func(member *clientv3.Client, client, i
 		"p50": all[len(all)/2], "p99": all[len(all)*99/100]}
 }
 
-func main() {
-	flag.Parse()
+func credentials(name string) *tls.Config {
+	files := transport.TLSInfo{TrustedCAFile: *directory + "/ca.crt",
+		CertFile: *directory + "/" + name + ".crt", KeyFile: *directory + "/" + name + ".key"}
+	return must(files.ClientConfig())
+}
+
+func connect(url, name string) *clientv3.Client {
+	return must(clientv3.New(clientv3.Config{Endpoints: []string{url}, TLS: credentials(name),
+		Logger: zap.NewNop()}))
+}
+
+func runWorkload(name string) figures {
 	ctx, cancel := context.WithTimeout(context.Background(), *duration+30*time.Minute)
 	defer cancel()
 	r := run{Context: ctx, kind: kinds[*kindName]}
-	workload := workloads[flag.Arg(0)]
-	if workload == nil || r.prefix == "" {
+	if workloads[name] == nil || r.prefix == "" {
 		log.Fatal("unknown workload or kind")
 	}
-	files := transport.TLSInfo{TrustedCAFile: *directory + "/ca.crt",
-		CertFile: *directory + "/app.crt", KeyFile: *directory + "/app.key"}
+	if *tenant != "" {
+		r.prefix = *tenant + strings.TrimPrefix(r.prefix, "/registry")
+	}
 	for _, url := range strings.Split(*endpoints, ",") {
-		member := must(clientv3.New(clientv3.Config{Endpoints: []string{url},
-			TLS: must(files.ClientConfig()), Logger: zap.NewNop()}))
+		member := connect(url, *role)
 		must(member.Get(ctx, r.prefix))
 		r.members = append(r.members, member)
 	}
-	must(os.Stdout.Write(must(json.Marshal(workload(r)))))
+	return workloads[name](r)
+}
+
+func main() {
+	flag.Parse()
+	if flag.Arg(0) == "probe" {
+		must(os.Stdout.Write(must(json.Marshal(probe()))))
+	} else {
+		must(os.Stdout.Write(must(json.Marshal(runWorkload(flag.Arg(0))))))
+	}
 }

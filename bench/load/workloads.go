@@ -1,12 +1,14 @@
 package main
 
 import (
+	"errors"
 	"log"
 	"math/rand/v2"
 	"runtime/debug"
 	"sync"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
@@ -14,6 +16,8 @@ var workloads = map[string]func(run) figures{
 	"fill": run.fill, "update": run.update, "read": run.read, "list": run.list,
 	"delete": run.delete, "revoke": run.revoke, "grant": run.grant, "keepalive": run.keepAlive,
 	"create": run.create, "trickle": run.trickle, "busy-read": run.busyRead, "put": run.put,
+	"drop": run.drop, "resume": run.resume, "stale": run.stale, "churn": run.churn,
+	"overfill": run.overfill, "idle": run.idle,
 }
 
 func (r run) fill() figures {
@@ -164,25 +168,41 @@ func (r run) list() figures {
 	return result
 }
 
-// remove times one request that must delete all objects.
-func (r run) remove(request func(*clientv3.Client)) figures {
-	result := r.repeat(1, func(member *clientv3.Client, _, _ int) { request(member) })
-	left := must(r.members[0].Get(r, r.prefix, clientv3.WithPrefix(), clientv3.WithCountOnly()))
-	if left.Count != 0 {
-		log.Fatalf("%d keys are left", left.Count)
-	}
-	return result
+// remove times one request that must delete all objects. A server may report a timeout and still
+// complete it, as etcd does after 7 s.
+func (r run) remove(request func(*clientv3.Client) error) figures {
+	return r.repeat(1, func(member *clientv3.Client, _, _ int) {
+		for failure := request(member); ; time.Sleep(100 * time.Millisecond) {
+			left, err := member.Get(r, r.prefix+r.key(0))
+			if err == nil && left.Count == 0 {
+				return
+			}
+			if !errors.Is(failure, rpctypes.ErrTimeout) {
+				log.Fatal("keys are left: ", failure)
+			}
+		}
+	})
+}
+
+func (r run) drop() figures {
+	return r.remove(func(member *clientv3.Client) error {
+		_, err := member.Delete(r, r.prefix, clientv3.WithPrefix())
+		return err
+	})
 }
 
 func (r run) delete() figures {
-	return r.remove(func(member *clientv3.Client) {
-		must(member.Delete(r, r.prefix, clientv3.WithPrefix()))
-	})
+	return r.beside(r.drop)
 }
 
 func (r run) revoke() figures {
 	lease := clientv3.LeaseID(must(r.members[0].Get(r, r.prefix+r.key(0))).Kvs[0].Lease)
-	return r.remove(func(member *clientv3.Client) { must(member.Revoke(r, lease)) })
+	return r.beside(func() figures {
+		return r.remove(func(member *clientv3.Client) error {
+			_, err := member.Revoke(r, lease)
+			return err
+		})
+	})
 }
 
 func (r run) grant() figures {

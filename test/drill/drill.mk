@@ -3,3 +3,7 @@
 .PHONY: drill
 drill:
 	scripts/drill
+
+.PHONY: tenant-drill
+tenant-drill:
+	bench/production tenants

@@ -47,7 +47,8 @@ END
 =item Kubernetes->new(cluster, %params)
 
 Start an API server with RBAC.  C<prefix> is its etcd prefix (/registry), and C<flags> an array
-of further arguments.  The users C<admin> and C<nobody>, who has no role, have static tokens.
+of further arguments.  C<as> names its etcd certificate (app), and C<urls> other endpoints than the
+cluster's.  The users C<admin> and C<nobody>, who has no role, have static tokens.
 
 =cut
 
@@ -57,6 +58,8 @@ sub new
 	my $self = bless {
 		cluster => $cluster,
 		prefix => $params{prefix} // '/registry',
+		as => $params{as} // 'app',
+		urls => $params{urls},
 		directory => PostgreSQL::Test::Utils::tempdir(),
 		port => PostgreSQL::Test::Cluster::get_free_port(),
 		programs => {},
@@ -120,10 +123,11 @@ sub start_api
 	my ($self, @flags) = @_;
 	my $cluster = $self->{cluster};
 	my $files = $cluster->file('.');
+	my $urls = $self->{urls} // [ map { $cluster->url($_) } $cluster->nodes ];
 	my $process = $self->start(
-		'kube-apiserver', '--etcd-servers=' . join(',', map { $cluster->url($_) } $cluster->nodes),
-		"--etcd-cafile=$files/ca.crt", "--etcd-certfile=$files/app.crt",
-		"--etcd-keyfile=$files/app.key", "--etcd-prefix=$self->{prefix}",
+		'kube-apiserver', '--etcd-servers=' . join(',', @$urls),
+		"--etcd-cafile=$files/ca.crt", "--etcd-certfile=$files/$self->{as}.crt",
+		"--etcd-keyfile=$files/$self->{as}.key", "--etcd-prefix=$self->{prefix}",
 		"--tls-cert-file=$files/server.crt", "--tls-private-key-file=$files/server.key",
 		"--secure-port=$self->{port}", "--token-auth-file=$self->{directory}/tokens",
 		"--service-account-key-file=$files/server.crt",
