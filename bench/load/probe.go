@@ -69,7 +69,7 @@ func (a apiServer) watch(after time.Time, arrived func(begin time.Time)) {
 // probe writes ten times a second to each API server, whatever earlier writes do, until it is
 // interrupted or the duration is over. It returns the latencies of writes and of their events.
 func probe() figures {
-	const names = 50
+	const names, slow = 50, 80 * time.Millisecond
 	var mutex sync.Mutex
 	var group sync.WaitGroup
 	latencies := map[string][]float64{}
@@ -77,6 +77,9 @@ func probe() figures {
 		mutex.Lock()
 		defer mutex.Unlock()
 		latencies[what] = append(latencies[what], time.Since(begin).Seconds()*1000)
+		if what == "write" && time.Since(begin) > slow {
+			log.Printf("a write took %d ms", time.Since(begin).Milliseconds())
+		}
 	}
 	counted := func(what string) int {
 		mutex.Lock()

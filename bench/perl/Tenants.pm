@@ -159,6 +159,7 @@ sub rehearse
 	{
 		my $start = time;
 
+		note(gmtime($start) . ": $title");
 		$step->();
 		report('%-6s%-36s%6.1f s', $system->{name}, $title, time - $start);
 	}
