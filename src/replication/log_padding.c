@@ -18,6 +18,9 @@
 /* The least time for which other members are waited for. */
 #define MEMBER_PATIENCE_MS	1000
 
+/* Writes queue behind so many empty entries at most. */
+#define PADDING_BATCH	256
+
 /* What this worker has seen of the pending deletion. */
 static struct
 {
@@ -26,6 +29,7 @@ static struct
 	uint64		last_ms;
 	uint64		unattended_ms;	/* how long it was DELETION_WANTED */
 	uint64		ready_ms;		/* since when it is prepared; 0: it is not */
+	uint64		padded;			/* the last entry of the latest batch */
 }			seen;
 
 static void
@@ -76,11 +80,14 @@ log_padding_due(const struct raft *node, const struct raft_update *update, uint6
 	observe(status, Max(now_ms, seen.last_ms));
 	if (status.index > last + 1 &&
 		(seen.ready_ms == 0 || waits_for_members(now_ms) ||
-		 last - update->commit_index >= RAFT_MAX_BATCH))
+		 update->commit_index < Min(seen.padded, last)))
 		return 0;
-	n = (uint32) Min(status.index - last, RAFT_MAX_BATCH);
-	for (uint32 i = 0; batch != NULL && i < n; i++)
+	n = (uint32) Min(status.index - last, PADDING_BATCH);
+	if (batch == NULL)
+		return n;
+	for (uint32 i = 0; i < n; i++)
 		batch[i] = (LogEntry) {.kind = ENTRY_NOOP};
+	seen.padded = last + n;
 	return n;
 }
 

@@ -17,7 +17,10 @@
 #include "workers/worker_start.h"
 #include "workers/deletion_worker.h"
 
+#include <time.h>
+
 #include "cluster/lock_conflict.h"
+#include "common/clock.h"
 #include "ipc/deletion_status.h"
 #include "storage/event_history.h"
 #include "storage/ipc.h"
@@ -28,6 +31,10 @@
 
 /* How often a prepared deletion looks whether it is in the way. */
 #define LOOK_MS		200
+
+/* A rest lasts so many times the delay that it follows, within a limit. */
+#define REST_FACTOR	3
+#define MAX_REST_MS	100
 
 static uint64 my_index;
 
@@ -102,6 +109,38 @@ check_still_wanted(void)
 		proc_exit(0);
 }
 
+/* Return a clock that runs while this process does not. */
+static int64
+idle_ms(void)
+{
+	struct timespec cpu;
+
+	if (clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &cpu) != 0)
+		elog(ERROR, "could not read the CPU time: %m");
+	return (int64) monotonic_ms() - cpu.tv_sec * 1000 - cpu.tv_nsec / 1000000;
+}
+
+/*
+ * If this process had to wait for a CPU or the disk, then so did other clients' writes: rest.
+ * That ends when the log nears the reserved index, where those writes would wait for us.  A lower
+ * priority would not do, because Linux may schedule each server process as a group of its own.
+ */
+static void
+give_way(void)
+{
+	static int64 idle_before;
+	static uint64 applied_before;
+	uint64		applied = pg_atomic_read_u64(&progress->applied_index);
+	int64		delay_ms = idle_ms() - idle_before;
+
+	/* The clocks are rounded, so one millisecond means nothing. */
+	if (applied_before != 0 && delay_ms > 1 && applied + MIN_DELETION_GAP / 2 < my_index)
+		worker_sleep((long) Min(delay_ms * REST_FACTOR, MAX_REST_MS));
+	check_still_wanted();
+	idle_before = idle_ms();
+	applied_before = applied;
+}
+
 /* The reserved index may never come, and whoever waits for our locks may be the remedy. */
 static void
 await_release(void)
@@ -139,7 +178,7 @@ store_deletion_main(Datum arg)
 		proc_exit(0);
 	key_quota_follow();
 	history_open();
-	large_deletion_prepare(check_still_wanted);
+	large_deletion_prepare(give_way);
 	await_release();
 
 	if (state_machine_reopen().index != my_index - 1 ||
