@@ -16,6 +16,8 @@ from storectl.errors import CommandError
 from storectl.manifest import columns, limits
 from storectl.manifest.printer import print_yaml
 from storectl.manifest.reader import Reader
+from storectl.snapshot_file import SnapshotFile
+from storectl.tenant import records
 
 SEED = int(os.environ.get("STORE_SEED", "1"))
 ROUNDS = int(os.environ.get("FUZZ_ROUNDS", "2000"))
@@ -177,6 +179,27 @@ class Properties(unittest.TestCase):
             values, errors = read(text.encode(rng.choice(["utf-8", "latin-1"]), "ignore"))
             json.dumps(values, allow_nan=False)
             self.assertRegex(errors, r"\A(:\d+: .+\n)*\Z", text)
+
+    def test_snapshot_of_a_prefix_gives_its_records_or_an_error(self) -> None:
+        rng = random.Random(SEED)
+        with tempfile.NamedTemporaryFile() as file:
+            path = Path(file.name)
+            for _ in range(ROUNDS):
+                saved: list[Any] = [
+                    records.Key(b"/a/" + rng.randbytes(3), rng.randbytes(rng.randrange(9)), lease=i)
+                    for i in range(rng.randrange(4))
+                ]
+                saved.append(records.Lease(-rng.randrange(2**63), 60))
+                content = bytearray(b"".join(records.write(b"/a/", 7, None, saved)))
+                path.write_bytes(content)
+                self.assertEqual(list(records.read(SnapshotFile.verify(path), b"/a/")), saved)
+
+                # The checksum is not verified, so that the damage reaches the reader.
+                at = rng.choice([rng.randrange(200), len(content) - 32 - rng.randrange(32)])
+                content[at : at + rng.choice([1, 1, 4, 600])] = rng.randbytes(1)
+                path.write_bytes(content)
+                with suppress(CommandError):
+                    list(records.read(SnapshotFile.peek(path), b"/a/"))
 
     def test_small_parsers(self) -> None:
         rng = random.Random(SEED)

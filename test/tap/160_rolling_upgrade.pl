@@ -21,14 +21,14 @@ my $LOAD_KEY = b64('load');
 my $STATE = <<'SQL';
 SELECT FROM store.barrier();
 SELECT r FROM store.resources AS r WHERE namespace IS DISTINCT FROM 'writers' ORDER BY uid;
-SELECT k FROM store.keys AS k WHERE key <> 'load' ORDER BY key;
+SELECT k FROM store.keys AS k WHERE key <> 'load' AND key NOT LIKE '/kcp/%' ORDER BY key;
 SELECT l FROM store.leases AS l ORDER BY id;
 SQL
 my $HISTORY = <<'SQL';
 SELECT e FROM store.events_all AS e, store.status
 WHERE namespace IS DISTINCT FROM 'writers' AND resource_version > compacted_revision ORDER BY 1;
 SELECT e FROM store.key_events AS e, store.status
-WHERE key <> 'load' AND revision > compacted_revision ORDER BY 1;
+WHERE key <> 'load' AND key NOT LIKE '/kcp/%' AND revision > compacted_revision ORDER BY 1;
 SQL
 my $USERS = <<'SQL';
 SELECT d FROM store.cluster_data AS d WHERE name IN ('alice', 'editors') ORDER BY 1;
@@ -126,6 +126,8 @@ SQL
 	etcd($node, 'kv/put', key => b64('key' . $_ % 3), value => b64($_ x 5000)) for 1 .. 5;
 	etcd($node, 'kv/put', key => b64('leased'), value => b64("\0\xff"), lease => 7);
 	etcd($node, 'kv/deleterange', key => b64('key0'));
+	etcd($node, 'kv/put', key => b64('/kcp/core/configmaps/blue/shop/a'), value =>
+		  b64('{"apiVersion":"v1","kind":"ConfigMap","metadata":{"name":"a","namespace":"shop"}}'));
 	return;
 }
 
@@ -409,6 +411,10 @@ SELECT count(*) FROM store.resources WHERE object #>> '{spec,size}' = '9';
 SELECT pg_stat_get_xact_numscans('store.by_size'::regclass);
 SQL
 	}
+	ok( StoreCluster::poll('the origin of a kcp workspace', sub {
+		etcd($two, 'kv/put', key => b64('/kcp/touch'));
+		return sql($two, q{SELECT name FROM store.objects WHERE origin = '/kcp:blue'}) eq 'a';
+	}), "an object of kcp gets its workspace's origin");
 	my $invalid = q{SELECT store.patch('Widget', 'w1', '{"spec": {"size": ""}}', 'shop')};
 	like(($two->psql('postgres', $invalid))[2], qr/spec\.size/, 'the CRD still validates');
 	is(sql($one, $MISSING_PRIVILEGES), '', 'an existing peer role has all that a new one gets');

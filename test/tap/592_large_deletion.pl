@@ -177,7 +177,7 @@ SQL
 await_sql(q{SELECT count(*) = 0 FROM store.keys WHERE key >= '/expires/' AND key < '/expires0'});
 cmp_ok(sql('SELECT max(revision) FROM store.key_events'), '>', $first + 2000,
 	'the expiry of a lease with large values is scheduled too');
-$cluster->is_same_everywhere('all members have the same');
+$cluster->is_verified('all members have the same');
 
 # Failures.  In the end, the old leader's apply worker has to do the work.
 $other->stop('immediate');
@@ -206,6 +206,6 @@ sql("SELECT store.transfer_leadership('@{[ $follower->name ]}')");
 is(finish($deletion)->{deleted}, $KEYS, 'a new leader completes the deletion');
 end_worker($leader, 'deletion');
 $holder->quit;
-$cluster->is_same_everywhere('also on the old one, and on a member that got it in a Raft snapshot');
+$cluster->is_verified('also on the old one, and on a member that got it in a Raft snapshot');
 
 done_testing();

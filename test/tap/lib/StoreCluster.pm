@@ -471,6 +471,26 @@ sub is_same_everywhere
 
 =pod
 
+=item $cluster->is_verified(test_name)
+
+One check: store.verify() finds the same resources, keys and history on all members.
+
+=cut
+
+sub is_verified
+{
+	my ($self, $name) = @_;
+	my @nodes = $self->nodes;
+
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	$_->poll_query_until('postgres', 'SELECT store.barrier() > 0') for @nodes;
+	is($nodes[0]->safe_psql('postgres', 'SELECT count(*) FROM store.verify() WHERE agrees'),
+		scalar @nodes, $name);
+	return;
+}
+
+=pod
+
 =item $cluster->has_no_crashes(test_name)
 
 One check: the servers' logs tell of no segmentation fault; nor, if the server was
