@@ -248,3 +248,21 @@ provide_kubernetes()
 		die "could not install Kubernetes; put $1 on the PATH, or set KUBERNETES_URL to a mirror"
 	say "$STORE_CACHE/$name/bin/$1"
 }
+
+# Before entering the workshop: install what cluster tests use.
+provide_test_tools()
+{
+	ensure_packages ca-certificates git openssl python3-cryptography python3-kubernetes systemd
+	provide_go >/dev/null
+	cached "kubernetes-$KUBERNETES_VERSION" install_kubernetes
+	mkdir -p "$STORE_CACHE/go"
+	[ "$(id -u)" -ne 0 ] || chown "$UNPRIVILEGED:" "$STORE_CACHE/go"
+}
+
+# In the workshop: use those tools, and Go's caches of earlier runs.
+use_test_tools()
+{
+	PATH=$STORE_CACHE/go-$GO_VERSION/bin:$STORE_CACHE/kubernetes-$KUBERNETES_VERSION/bin:$PATH
+	export GOFLAGS='-modcacherw -buildvcs=false -trimpath'
+	export GOPATH=$STORE_CACHE/go/path GOCACHE=$STORE_CACHE/go/build
+}
