@@ -123,6 +123,10 @@ TAP_LONG = $(patsubst %,test/tap/%.pl,060_copy 093_torture 070_amnesia 033_soak)
 tap-long:
 	$(MAKE) tap PROVE_TESTS='$(TAP_LONG)'
 
+.PHONY: list-tap
+list-tap:
+	@echo $(TAP_TESTS_FILES)
+
 .PHONY: tap
 tap: build/raft/raft_replay
 	rm -rf '$(CURDIR)/tmp_check' && $(MKDIR_P) '$(CURDIR)/tmp_check'
@@ -143,7 +147,7 @@ soak:
 container:
 	scripts/container $(FOLDER)
 
-# Not part of scripts/check: it takes as long as all of that, twice.
+# Not part of scripts/check: it takes many hours.
 .PHONY: mutants
 mutants:
 	scripts/mutants $(ONLY)
@@ -195,6 +199,8 @@ help:
 	@echo 'make torture-selftest  does the judge reject what it should?'
 	@echo 'make check-style     layering, banned calls, lengths, orphans'
 	@echo 'make check-symbols   what the library exports'
-	@echo 'scripts/check        all of the tests, with their set-up'
+	@echo 'make release-check   the long suites of a release, resumably (SUITES=... RETRY=1)'
+	@echo 'scripts/check        the default tests, with their set-up'
+	@echo 'scripts/private-make TARGET  a test target, with its tools and a private installation'
 	@echo 'scripts/demo         a tour on three nodes'
 	@echo 'scripts/dev          a cluster to work with'

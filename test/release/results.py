@@ -1,0 +1,77 @@
+"""Keeps the results for one git tree, and formats them as a table.
+
+Each part has a file NAME.json with all of its finished attempts, and a log NAME-N.log for each
+attempt, including the interrupted ones.
+"""
+
+import itertools
+import json
+import os
+from pathlib import Path
+
+from counting import Counts
+from running import PASSED, Attempt
+
+HEADER = ["Suite", "Result", "Parts", "Passed", "Failed", "Skipped", "Minutes", "Retries"]
+
+
+class Results:
+    def __init__(self, directory: Path) -> None:
+        self.directory = directory
+
+    def attempts(self, part: str) -> list[Attempt]:
+        path = self.directory / f"{part}.json"
+        try:
+            rows = json.loads(path.read_text())
+            return [Attempt(verdict, Counts(*counts), seconds) for verdict, counts, seconds in rows]
+        except FileNotFoundError:
+            return []
+        except (TypeError, ValueError) as error:
+            raise OSError(f"{path} is corrupt; remove it to repeat {part}") from error
+
+    def verdict(self, part: str) -> str | None:
+        attempts = self.attempts(part)
+        return attempts[-1].verdict if attempts else None
+
+    def record(self, part: str, attempt: Attempt) -> None:
+        rows = [(a.verdict, a.counts, a.seconds) for a in (*self.attempts(part), attempt)]
+        new = self.directory / f"{part}.new"
+        with new.open("w") as file:
+            json.dump(rows, file)
+            file.flush()
+            os.fsync(file.fileno())
+        new.replace(self.directory / f"{part}.json")
+
+    def new_log(self, part: str) -> Path:
+        paths = (self.directory / f"{part}-{number}.log" for number in itertools.count(1))
+        return next(path for path in paths if not path.exists())
+
+    def summary(self, parts: list[str]) -> str:
+        verdicts = [self.verdict(part) for part in parts]
+        if failures := [verdict for verdict in verdicts if verdict not in (PASSED, None)]:
+            return str(failures[0])
+        if not any(verdicts):
+            return "not run"
+        return PASSED if all(verdicts) else "incomplete"
+
+    def row(self, suite: str, parts: list[str]) -> list[str]:
+        """The counts and minutes are those of each part's last attempt."""
+        histories = [attempts for attempts in map(self.attempts, parts) if attempts]
+        last = [attempts[-1] for attempts in histories]
+        return [
+            suite,
+            self.summary(parts),
+            f"{sum(attempt.verdict == PASSED for attempt in last)}/{len(parts)}",
+            *(str(sum(attempt.counts[i] for attempt in last)) for i in range(len(Counts()))),
+            f"{sum(attempt.seconds for attempt in last) / 60:.1f}",
+            str(sum(len(attempts) - 1 for attempts in histories)),
+        ]
+
+    def table(self, suites: dict[str, list[str]]) -> str:
+        """Use Markdown, with the two columns of text on the left and numbers on the right."""
+        rows = [HEADER, *(self.row(suite, parts) for suite, parts in suites.items())]
+        widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
+        rows.insert(1, ["-" * width for width in widths])
+        cells = (f"{{:{'<' if i < 2 else '>'}{width}}}" for i, width in enumerate(widths))
+        template = f"| {' | '.join(cells)} |"
+        return "\n".join(template.format(*row) for row in rows)
