@@ -154,7 +154,7 @@ like(slurp_file($other->logfile), qr/installed \s a \s Raft \s snapshot/x,
 	'a member needs a Raft snapshot');
 random_requests();
 equals_recount('after a Raft snapshot', $cluster->nodes);
-$cluster->is_same_everywhere('all members have reached the same verdicts');
+$cluster->is_verified('all members have reached the same verdicts');
 
 my $file = $cluster->file('all.snapshot');
 append_to_file($file, pack 'H*', sql(q{SELECT encode(store.snapshot(), 'hex')}) =~ s/\n//grx);
