@@ -7,7 +7,9 @@ and production settings, and starts it.  Members can be initialized in any
 order; the cluster forms when the last one is.  If the cluster already exists,
 the member joins it and gets its roles and grants.
 
-The command is safe to repeat.  Repeat it to install renewed certificates.
+Repeat the command to finish an interrupted run, or to install renewed
+certificates.  A member that has lost its data needs the current directory:
+with an outdated member list, it can found a second cluster.
 """
 
 import math

@@ -48,7 +48,7 @@ def configure(parser: ArgumentParser) -> None:
     add("--from-user", metavar="NAME", help="etcd user of the source")
     add("--from-password-file", metavar="FILE", type=Path, help="its password, on the first line")
     add("--relist", action="store_true", help="overwrite whatever differs from the source")
-    text = "move the store's revisions past the source's now instead of at the cutover"
+    text = "move the store's revisions past the source's now; this rebuilds the other members"
     add("--advance-revisions", action="store_true", help=text)
     text = "pause between comparisons with the source (default: %(default)s)"
     add("--compare-interval", type=seconds, default=60, metavar="SECONDS", help=text)
