@@ -10,6 +10,7 @@
 #include "storage/stored_value.h"
 
 #include "access/detoast.h"
+#include "common/compat.h"
 #include "fmgr.h"
 
 #define HEAD_BYTES	sizeof(uint32)
