@@ -346,7 +346,7 @@ sub check_backups
 	my $contents = <<'SQL';
 SELECT kind, namespace, name, labels, object - 'metadata' FROM store.resources
 	WHERE namespace IS DISTINCT FROM 'writers' ORDER BY 1, 2, 3;
-SELECT key, value, lease FROM store.keys WHERE key <> 'load' ORDER BY 1;
+SELECT key, value, lease FROM store.keys WHERE key NOT IN ('load', '/kcp/touch') ORDER BY 1;
 SQL
 	is(sql($node, $contents), sql($source, $contents), 'an export of the old release is imported');
 
