@@ -65,6 +65,14 @@ check_database(void)
 				 errmsg("this server's store is in another database")));
 }
 
+pg_noreturn static void
+end_as_inactive(void)
+{
+	ereport(FATAL,
+			(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+			 errmsg("this node is not an active member of any cluster")));
+}
+
 /* Raise a refusal without logging the statement, which has the message in it. */
 pg_noreturn static void
 refuse_message(const Refusal *refusal)
@@ -160,8 +168,12 @@ await_packet(void)
 			return n == EOF ? EOF : type;
 		pq_endmsgread();
 		ModifyWaitEvent(FeBeWaitSet, FeBeWaitSetSocketPos, WL_SOCKET_READABLE, NULL);
-		(void) WaitEventSetWait(FeBeWaitSet, -1, &event, 1, WAIT_EVENT_CLIENT_READ);
-		if (event.events & WL_POSTMASTER_DEATH)
+		n = WaitEventSetWait(FeBeWaitSet, RECHECK_MS, &event, 1, WAIT_EVENT_CLIENT_READ);
+
+		/* A member that sends nothing would count this node as a reachable voter forever. */
+		if (n == 0 && !status_is_active())
+			end_as_inactive();
+		if (n > 0 && (event.events & WL_POSTMASTER_DEATH))
 			return EOF;
 		ResetLatch(MyLatch);
 	}
@@ -252,9 +264,7 @@ store_raft_stream(PG_FUNCTION_ARGS)
 	callers_note_call();
 	reserved_connections_add_role(GetUserId());
 	if (status_worker_pid(WORKER_RAFT) == 0 || status_is_detached())
-		ereport(FATAL,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("this node is not an active member of any cluster")));
+		end_as_inactive();
 	if (call->atomic)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),

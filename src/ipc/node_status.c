@@ -392,6 +392,14 @@ status_is_detached(void)
 	return node->detached && node->running;
 }
 
+bool
+status_is_active(void)
+{
+	volatile NodeStatus *node = &shared->node;
+
+	return !node->detached && node->running;
+}
+
 void
 status_read_leader(char *last_leader, bool *known, uint64 *node_id)
 {

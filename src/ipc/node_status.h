@@ -423,6 +423,9 @@ extern bool status_is_removed(void);
 /* Tell whether it is detached, for now.  See recovery.h. */
 extern bool status_is_detached(void);
 
+/* Tell whether the raft worker has its state loaded, and is not detached. */
+extern bool status_is_active(void);
+
 /* Read just what a waiting backend needs for an error message. */
 extern void status_read_leader(char *last_leader, bool *known, uint64 *node_id);
 

@@ -93,7 +93,20 @@ $twin->stop;
 
 $three->stop;
 $cluster->wipe($_) for $one, $two;
-$_->start for $one, $two, $three;
+
+# Nobody calls the survivor, so it sends no message that could be refused.
+my $connected = q{SELECT connected FROM store.members WHERE name = 'b'};
+$two->append_conf('postgresql.conf', "store.initial_cluster = ''");
+$two->start;
+$two->safe_psql('postgres',
+	q{DROP EXTENSION store; CREATE EXTENSION store; SELECT store.grant_peer('peer')});
+$three->start;
+$three->poll_query_until('postgres', $connected) or die 'no connection';
+$two->safe_psql('postgres', 'DROP EXTENSION store');
+ok($three->poll_query_until('postgres', $connected, 'f'),
+	'a silent connection ends when the other node is no member any more');
+$cluster->wipe($two);
+$_->start for $one, $two;
 ok($cluster->await_problem($one, qr/is empty.*is empty.*knows no leader/),
 	'a wiped majority neither founds a cluster nor votes in the old one');
 StoreCluster::poll('the recovery',
