@@ -51,7 +51,7 @@ key_identity_open(void)
 	if (!cluster_data_get(SnapshotSelf, MARK_SECTION, bytes_from_string(MARK_NAME), &value))
 		rules = 1;
 	else
-		rules = value.length == 0 ? 2 : value.data[0];
+		rules = value.length == 0 ? 2 : (uint8) value.data[0];
 }
 
 bool
@@ -216,12 +216,13 @@ correct_table(Oid table, bool (*correct) (KeyStore *store, Datum *values, bool *
 void
 key_identity_upgrade(int version)
 {
-	char		mark = (char) Min(version, CURRENT_RULES);
+	uint8		mark = (uint8) Min(version, CURRENT_RULES);
 
 	former_rules = rules;
 	rules = mark;
 	correct_table(table_oid("keys"), correct_key);
 	for (int i = 0; i < HISTORY_SEGMENTS; i++)
 		correct_table(segment_oid("key_events", i), correct_event);
-	cluster_data_put(MARK_SECTION, bytes_from_string(MARK_NAME), (Bytes) {&mark, rules >= 3});
+	cluster_data_put(MARK_SECTION, bytes_from_string(MARK_NAME),
+					 (Bytes) {(char *) &mark, rules >= 3});
 }
