@@ -130,7 +130,7 @@ class Guards(unittest.TestCase):
             path = Path(directory, "backup")
             previous = b"STORESNP\0\0\0\1".ljust(544, b"\0")
             path.write_bytes(previous)
-            options = Namespace(file=path, keep=None, history=False)
+            options = Namespace(file=path, keep=None, history=False, prefix=None)
             download = Mock(return_value=[previous[:-1] + b"x"])
             with patch.multiple(snapshot, connect=Mock(), download=download):
                 self.assertRaisesRegex(CommandError, "truncated", snapshot.save, options)

@@ -218,8 +218,8 @@ sub stop_reader
 }
 
 $user{token} = log_in('changed');
-my $synced = watch({}, 'other');
 my $start = put('kept', 'past');
+my $synced = watch({}, 'other');
 settle($synced, 'other');
 my $feed = stop_reader('Extension');
 my $blocker = $node->background_psql('postgres');
