@@ -230,7 +230,7 @@ my @calls = (
 		TABLE store.retention; SELECT store.retain(NULL, NULL, origin => '/r')},
 	q{SELECT store.retain('Pod', '1 day'); TABLE store.retention; SELECT store.retain('Pod', NULL)},
 	q{SELECT store.snapshot(), store_internal.etcd_snapshot('postgres')},
-	q{SELECT store.snapshot_with_history()},
+	q{SELECT store.snapshot_with_history(), store.is_purged(1)},
 	q{SELECT store.set_quota('/a/', 1, '1MB'); TABLE store.quotas;
 		SELECT store.remove_quota('/a/')},
 	'SELECT store.check_members(), store.export_access(), store_internal.raft_probe()',

@@ -247,17 +247,22 @@ like(sql($LEAKS), qr/^events_\d .*key_events_\d pg_statistic raft_log.*retained_
 	'old values are in many tables');
 $other->stop('immediate');
 my $purged = sql('SELECT store.compact(store.barrier())');
+is(sql("SELECT store.is_purged($purged)"), 'f', 'the purge is not finished at once');
 my $idle = sql('SELECT now()');
 raises("SELECT * FROM store.objects_at('$exposed', 'Secret')", 'RS410');
 sql(q{SELECT store.put(object('Secret', 'shop', 'later'))});
 $other->start;
 for my $member ($cluster->nodes)
 {
-	$member->poll_query_until('postgres', "SELECT first_index > $purged FROM store.status");
+	$member->poll_query_until('postgres', "SELECT store.is_purged($purged)");
+	unlike($member->safe_psql('postgres', $LEAKS), qr/events|raft_log/x, 'until its rows are gone');
 	ok($member->poll_query_until('postgres', "SELECT ($LEAKS) IS NULL"),
 		'no table has an old value on ' . $member->name);
 }
 is(sql("SELECT name FROM store.changes('$idle')"), 'later', 'later changes remain');
+sql(q{CREATE ROLE curious; SELECT store.grant_monitor('curious'), store.grant_read('curious');
+	GRANT EXECUTE ON FUNCTION store.is_purged TO curious});
+raises("SET ROLE curious; SELECT store.is_purged($purged)", '42501');
 
 $node->restart;
 $cluster->wait_all_writable;
