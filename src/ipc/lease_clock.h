@@ -17,8 +17,8 @@
  * - A revocation enters the log only in the term that decided it, and names the grant
  *   that expired, in case the ID is granted again (workers/lease_expiry.c).
  *
- * Only the apply worker adds and removes entries, as its transactions commit.  The clock
- * survives a restart of that worker.  Times are those of monotonic_ms().
+ * Only the apply worker adds and removes entries, as its transactions commit, and the deletion
+ * worker while that waits.  The clock survives their restarts.  Times are those of monotonic_ms().
  *
  *-------------------------------------------------------------------------
  */

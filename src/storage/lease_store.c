@@ -3,9 +3,9 @@
  * lease_store.c
  *	  The etcd leases: store.leases.
  *
- * The static variables below cache table contents for the apply worker.  They need
- * no invalidation: that worker exits when a transaction of its own aborts and when
- * another process has replaced the tables.
+ * The static variables below cache table contents for the apply worker.  That exits
+ * when a transaction of its own aborts and when another process has replaced the
+ * tables, so only the deletion worker can outdate them.
  *
  * Copyright (c) 2026, store contributors
  *
@@ -184,6 +184,22 @@ lease_store_is_full(void)
 		table_reader_close(&reader);
 	}
 	return n_all_leases >= LEASE_CLOCK_SIZE;
+}
+
+void
+lease_store_forget_counts(void)
+{
+	HASH_SEQ_STATUS scan;
+	RoleCount  *count;
+
+	n_all_leases = -1;
+	if (role_counts == NULL)
+		return;
+	hash_seq_init(&scan, role_counts);
+	while ((count = hash_seq_search(&scan)) != NULL)
+		pfree(unconstify(char *, count->role.data));
+	hash_destroy(role_counts);
+	role_counts = NULL;
 }
 
 static void

@@ -52,6 +52,9 @@ extern int64 lease_store_count(Bytes role);
 /* Tell whether there are as many leases as a leader can expire. */
 extern bool lease_store_is_full(void);
 
+/* Count anew from now on, because another process may have removed a lease. */
+extern void lease_store_forget_counts(void);
+
 /* Insert or delete a lease. */
 extern void lease_store_add(const GrantRequest *grant, TimestampTz time);
 extern void lease_store_remove(int64 id);

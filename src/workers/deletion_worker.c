@@ -26,6 +26,7 @@
 #include "storage/ipc.h"
 #include "storage/key_quota.h"
 #include "storage/large_deletion.h"
+#include "storage/lease_store.h"
 #include "storage/log_store.h"
 #include "storage/state_machine.h"
 
@@ -84,6 +85,7 @@ deletion_apply(const LogEntry *entry)
 	{
 		large_deletion_open();
 		history_open();
+		lease_store_forget_counts();
 	}
 	worker_commit();
 }
