@@ -17,9 +17,11 @@
 #include "common/clock.h"
 #include "common/compat.h"
 #include "executor/spi.h"
+#include "ipc/deletion_status.h"
 #include "ipc/lease_clock.h"
 #include "ipc/node_status.h"
 #include "miscadmin.h"
+#include "storage/large_deletion.h"
 #include "storage/latch.h"
 #include "storage/lease_store.h"
 #include "storage/row_policy.h"
@@ -130,7 +132,9 @@ confirm_leadership(void)
 static int64
 seconds_left(uint64 term, const LeaseQuery *query)
 {
-	int64		ttl = lease_store_ttl(SnapshotSelf, query->id);
+	/* In this order: once the expiry is no longer pending, the lease is gone. */
+	bool		is_ending = deletion_status().index != 0 && large_deletion_expires_lease(query->id);
+	int64		ttl = is_ending ? 0 : lease_store_ttl(SnapshotSelf, query->id);
 	int64		left = ttl > 0 ? lease_clock_extend(term, query->id, query->renew ? ttl : 0) : 0;
 
 	/* Either the lease has just been revoked, or its time has yet to start. */

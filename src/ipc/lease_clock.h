@@ -12,7 +12,8 @@
  * - The clock belongs to one term, and each term gives every lease its full TTL.  A
  *   session renews only after a read barrier in that term (etcd_api/lease.c).  So the
  *   revocations of earlier terms have been applied, and the clock of any later term
- *   starts after the request was sent.
+ *   starts after the request was sent.  If applying one has only scheduled a large
+ *   deletion, the session finds that, and does not renew.
  *
  * - A revocation enters the log only in the term that decided it, and names the grant
  *   that expired, in case the ID is granted again (workers/lease_expiry.c).

@@ -222,6 +222,20 @@ large_deletion_open(void)
 	MemoryContextSwitchTo(caller);
 }
 
+bool
+large_deletion_expires_lease(int64 id)
+{
+	ProtobufField fields[N_PENDING_FIELDS];
+	Bytes		value;
+	Scope		scope;
+
+	return cluster_data_get(SnapshotSelf, PENDING_SECTION, no_name, &value) &&
+		protobuf_read(value.data, value.length, fields, lengthof(fields)) &&
+		fields[PB_METHOD].value == KEY_LEASE_EXPIRE &&
+		find_scope(KEY_LEASE_EXPIRE, field_bytes(&fields[PB_REQUEST]), &scope) &&
+		scope.lease == id;
+}
+
 void
 large_deletion_forget_applied(uint64 index)
 {

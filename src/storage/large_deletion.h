@@ -49,6 +49,9 @@ extern bool large_deletion_wrap(KeyStore *keys, KeyMethod method, Bytes *request
 /* Find the first outcome after an index, among the latest few. */
 extern bool large_deletion_after(Snapshot snapshot, int64 index, LargeDeletion *deletion);
 
+/* Tell whether the pending deletion is the expiry of this lease. */
+extern bool large_deletion_expires_lease(int64 id);
+
 /* The remaining functions are for the state machine only. */
 
 /* Read which deletion is pending. */

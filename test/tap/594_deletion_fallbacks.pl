@@ -54,24 +54,11 @@ is($deleted . count($follower, 'large'), "1\n0", 'the deletion takes its place')
 $cluster->is_verified('on all members');
 $_->stop for $cluster->nodes;
 
+# The launcher, the raft worker and the apply worker take all slots.
 my $node = StoreCluster->server('single',
 	conf => "fsync = off\nmax_logical_replication_workers = 0\n");
 sql($node, 'CREATE EXTENSION store');
 EtcdSql::install($node);
-
-# A count that is too high would refuse the last lease, and only on some members.
-sql($node, <<'SQL');
-SELECT etcd('Lease/LeaseGrant', ARRAY[pb(1, 600) || pb(2, 1)]);
-SELECT etcd('KV/Put', ARRAY[pb(1, '/leased/' || i) || pb(2, repeat('x', 800000)) || pb(3, 1)])
-FROM generate_series(1, 3) AS i;
-SELECT etcd('Lease/LeaseRevoke', ARRAY[pb(1, 1)]);
-SQL
-is(sql($node, <<'SQL'), 200_000, 'a lease that the deletion worker removed is not counted');
-SELECT sum(etcd('Lease/LeaseGrant', array_fill(pb(1, 3600), ARRAY[250])))
-FROM generate_series(1, 801)
-SQL
-
-# The launcher, the raft worker and the apply worker take all slots.
 sql($node, $FILL);
 $node->append_conf('postgresql.conf', 'max_worker_processes = 3');
 $node->restart;

@@ -1,0 +1,112 @@
+# Leases and locks while a large deletion is pending.
+
+use strict;
+use warnings;
+
+use EtcdSql;
+use StoreCluster;
+use Test::More;
+
+my $node = StoreCluster->server('node', conf => "fsync = off\nstore.max_apply_delay = 10min\n");
+my $WORKER = q{FROM pg_stat_activity WHERE backend_type = 'store deletion worker'};
+
+sub sql { my ($query) = @_; return $node->safe_psql('postgres', $query) }
+
+sub await_sql
+{
+	my ($query) = @_;
+
+	return $node->poll_query_until('postgres', $query);
+}
+
+sub is_gone
+{
+	my ($name, $title) = @_;
+
+	return ok(await_sql("SELECT count(*) = 0 FROM store.keys WHERE key LIKE '/$name/%'"), $title);
+}
+
+# With lock 1 the deletion worker waits, and with lock 2 it crawls.
+sub hold
+{
+	my ($lock) = @_;
+	my $holder = $node->background_psql('postgres');
+
+	$holder->query_safe("SELECT pg_advisory_lock($lock)");
+	return $holder;
+}
+
+sub begin_deletion
+{
+	my ($name, $wait) = @_;
+	my $query = "SELECT etcd('KV/DeleteRange', ARRAY[pb(1, '/$name/') || pb(2, '/${name}0')])";
+	my $run = IPC::Run::start([ 'psql', '-Atc', $query, $node->connstr('postgres') ], '>', \my $out);
+
+	await_sql("SELECT count(*) = 1 $WORKER AND wait_event_type = '$wait'") or die 'no worker';
+	return $run;
+}
+
+sql('CREATE EXTENSION store');
+EtcdSql::install($node);
+sql(<<'SQL');
+CREATE FUNCTION hold(key bytea) RETURNS int IMMUTABLE LANGUAGE plpgsql AS $$
+BEGIN
+	IF key LIKE '/large/%' THEN
+		PERFORM pg_advisory_xact_lock_shared(1);
+		PERFORM pg_sleep(0.01) WHERE NOT pg_try_advisory_xact_lock_shared(2);
+	END IF;
+	RETURN 0;
+END $$;
+CREATE INDEX ON store.key_events_0 (hold(key)) WHERE deleted;
+CREATE FUNCTION put_large(lease int) RETURNS bigint
+	RETURN (SELECT etcd('KV/Put', array_agg(pb(1, '/large/' || i) || pb(2, repeat('x', 800000))
+		|| pb(3, lease))) FROM generate_series(1, 3) AS i);
+SQL
+
+# The expiry of a lease is scheduled, and then the term changes.
+my $holder = hold(1);
+sql(q{SELECT etcd('Lease/LeaseGrant', ARRAY[pb(1, 5) || pb(2, 1)]); SELECT put_large(1)});
+await_sql("SELECT count(*) = 1 $WORKER AND wait_event_type = 'Lock'") or die 'no expiry';
+my $term = sql('SELECT term FROM store.status');
+sql(q{SELECT pg_terminate_backend(pid) FROM pg_stat_activity
+	WHERE backend_type = 'store raft worker'});
+await_sql("SELECT term > $term AND state = 'leader' FROM store.status") or die 'no new term';
+is(sql('SELECT store_internal.raft_lease(1, 0, true)'), 0, 'a lease that is ending is not renewed');
+$holder->quit;
+is_gone('large', 'and it ends');
+
+# More leases than can await their revocation have keys that are being deleted.
+$holder = hold(1);
+sql(<<'SQL');
+SELECT put_large(0);
+SELECT etcd('Lease/LeaseGrant', array_agg(pb(1, 8) || pb(2, i))),
+	etcd('KV/Put', array_agg(pb(1, '/large/leased/' || i) || pb(3, i)))
+FROM generate_series(100, 1199) AS i GROUP BY i / 100;
+SQL
+my $deletion = begin_deletion('large', 'Lock');
+sql(q{SELECT etcd('Lease/LeaseGrant', ARRAY[pb(1, 9) || pb(2, 2)]),
+	etcd('KV/Put', ARRAY[pb(1, '/neighbor/lock') || pb(3, 2)])});
+is_gone('neighbor', "a neighbor's lease expires meanwhile");
+$holder->quit;
+$deletion->finish;
+ok(await_sql('SELECT count(*) = 0 FROM store.leases'), 'and the others afterwards');
+
+sql(<<'SQL');
+SELECT etcd('KV/Put', array_agg(pb(1, '/large/' || i)))
+FROM generate_series(1, 10000) AS i GROUP BY i / 200
+SQL
+$holder = hold(2);
+$deletion = begin_deletion('large', 'Timeout');
+is($node->psql('postgres', q{SET lock_timeout = '1min'; BEGIN; LOCK store.keys IN SHARE MODE}), 0,
+	'a deletion that is being prepared gives way to whoever waits for its locks');
+$holder->quit;
+$deletion->finish;
+is_gone('large', 'and is completed later');
+
+# A count that is too high would refuse the last lease, and only on some members.
+is(sql(<<'SQL'), 200_000, 'a lease that the deletion worker removed is not counted');
+SELECT sum(etcd('Lease/LeaseGrant', array_fill(pb(1, 3600), ARRAY[250])))
+FROM generate_series(1, 801)
+SQL
+
+done_testing();
