@@ -33,19 +33,24 @@
 /* After an overflow, the table is loaded again once there are fewer entries than this. */
 #define RELOAD_SIZE	(LEASE_CLOCK_SIZE / 16 * 15)
 
+/* The deadline of a lease that is set aside. */
+#define SET_ASIDE_MS	((UINT64CONST(1) << 62) - 1)
+
 typedef struct LeaseEntry
 {
 	int64		id;				/* 0: empty */
-	uint64		deadline_ms:63; /* once expired: when to propose the revocation again */
+	uint64		deadline_ms:62; /* once expired: when to propose the revocation again */
 	uint64		expired:1;
+	uint64		is_proposed:1;	/* counted in n_proposed */
 } LeaseEntry;
 
 typedef struct LeaseClock
 {
 	/* Used by the apply worker only. */
 	bool		is_complete;	/* every lease has an entry */
+	bool		has_set_aside;
 	uint32		n_leases;
-	uint32		n_expired;
+	uint32		n_proposed;
 	uint64		next_ms;		/* <= all of block_next_ms */
 	uint64		block_next_ms[N_BLOCKS];	/* <= all deadlines in the block */
 
@@ -97,6 +102,8 @@ note_deadline(uint32 slot)
 	uint64		deadline_ms = leases->slots[slot].deadline_ms;
 	uint64	   *bound = &leases->block_next_ms[slot / BLOCK_SLOTS];
 
+	if (deadline_ms == SET_ASIDE_MS)
+		return;
 	*bound = Min(*bound, deadline_ms);
 	leases->next_ms = Min(leases->next_ms, deadline_ms);
 }
@@ -127,7 +134,7 @@ remove_entry(int64 id)
 	if (leases->slots[gap].id == 0)
 		return;
 	leases->n_leases--;
-	leases->n_expired -= leases->slots[gap].expired;
+	leases->n_proposed -= leases->slots[gap].is_proposed;
 	for (uint32 i = (gap + 1) % N_SLOTS; leases->slots[i].id != 0; i = (i + 1) % N_SLOTS)
 	{
 		uint32		home = home_of(leases->slots[i].id);
@@ -235,7 +242,7 @@ lease_clock_set_term(uint64 term)
 	leases->epoch = pg_atomic_read_u64(&progress->epoch);
 	leases->term = term;
 	leases->is_complete = false;
-	leases->n_leases = leases->n_expired = 0;
+	leases->n_leases = leases->n_proposed = 0;
 	leases->next_ms = NO_DEADLINE;
 	for (int i = 0; i < N_BLOCKS; i++)
 		leases->block_next_ms[i] = NO_DEADLINE;
@@ -285,10 +292,10 @@ expire_block(uint32 block, uint64 now_ms, uint64 retry_ms, int64 *ids)
 		if (entry->id == 0)
 			continue;
 		if (entry->deadline_ms < now_ms &&
-			(entry->expired || leases->n_expired < LEASE_CLOCK_MAX_EXPIRED))
+			(entry->is_proposed || leases->n_proposed < LEASE_CLOCK_MAX_EXPIRED))
 		{
-			leases->n_expired += !entry->expired;
-			entry->expired = true;
+			leases->n_proposed += !entry->is_proposed;
+			entry->expired = entry->is_proposed = true;
 			entry->deadline_ms = retry_ms;
 			ids[n++] = entry->id;
 		}
@@ -311,4 +318,36 @@ lease_clock_expire(uint64 now_ms, uint64 retry_ms, int64 *ids)
 		leases->next_ms = Min(leases->next_ms, leases->block_next_ms[block]);
 	}
 	return n;
+}
+
+void
+lease_clock_set_aside(int64 id)
+{
+	LeaseEntry *entry;
+
+	LWLockAcquire(lock, LW_EXCLUSIVE);
+	entry = &leases->slots[find_slot(id)];
+	Assert(entry->id == id && entry->is_proposed);
+	entry->is_proposed = false;
+	entry->deadline_ms = SET_ASIDE_MS;
+	leases->n_proposed--;
+	leases->has_set_aside = true;
+	LWLockRelease(lock);
+}
+
+void
+lease_clock_take_back(void)
+{
+	if (!leases->has_set_aside)
+		return;
+	LWLockAcquire(lock, LW_EXCLUSIVE);
+	for (uint32 i = 0; i < N_SLOTS; i++)
+	{
+		if (leases->slots[i].id == 0 || leases->slots[i].deadline_ms != SET_ASIDE_MS)
+			continue;
+		leases->slots[i].deadline_ms = 0;
+		note_deadline(i);
+	}
+	leases->has_set_aside = false;
+	LWLockRelease(lock);
 }

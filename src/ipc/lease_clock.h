@@ -74,4 +74,8 @@ extern uint64 lease_clock_next_ms(void);
  */
 extern int	lease_clock_expire(uint64 now_ms, uint64 retry_ms, int64 *ids);
 
+/* Keep such a lease expired, but neither count nor return it until all are taken back. */
+extern void lease_clock_set_aside(int64 id);
+extern void lease_clock_take_back(void);
+
 #endif							/* STORE_LEASE_CLOCK_H */

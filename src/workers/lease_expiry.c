@@ -35,6 +35,9 @@
 static uint64 not_before_ms = 0;
 static bool in_grace = false;
 
+/* The reserved index of the deletion for which leases were set aside; 0: unknown. */
+static uint64 awaited_index = 0;
+
 static void
 load_leases(void)
 {
@@ -56,10 +59,21 @@ load_leases(void)
 		lease_clock_set_complete();
 }
 
-/* Propose a revocation.  Command version 1 cannot name the grant, and ignores that field. */
-static void
+static bool
+find_frozen(void *is_frozen, const KeyValue *kv)
+{
+	*(bool *) is_frozen = large_deletion_freezes_key(kv->key, kv->lease);
+	return !*(bool *) is_frozen;
+}
+
+/*
+ * Propose a revocation, unless it would be refused until a large deletion has ended.  Command
+ * version 1 cannot name the grant, and ignores that field.
+ */
+static bool
 propose_expiry(KeyStore *keys, uint64 term, int64 id)
 {
+	bool		must_wait = large_deletion_freezes_lease(id);
 	StringInfoData request;
 	Command		command = {
 		.op = COMMAND_KEYS,
@@ -70,9 +84,17 @@ propose_expiry(KeyStore *keys, uint64 term, int64 id)
 	response_number(&request, PB_EXPIRE_ID, id);
 	response_number(&request, PB_EXPIRE_GRANTED_AT, lease_store_granted_at(id));
 	command.key_request = (Bytes) {request.data, request.len};
-	if (status_version() >= 3 && large_deletion_wrap(keys, KEY_LEASE_EXPIRE, &command.key_request))
+	if (!must_wait && status_version() >= 3 &&
+		large_deletion_wrap(keys, KEY_LEASE_EXPIRE, &command.key_request))
+	{
 		command.key_method = KEY_SCHEDULE;
-	(void) housekeeping_propose(&command, term);
+		must_wait = large_deletion_index() != 0;
+	}
+	if (!must_wait && large_deletion_index() != 0)
+		key_store_scan_lease(keys, id, find_frozen, &must_wait);
+	if (!must_wait)
+		(void) housekeeping_propose(&command, term);
+	return !must_wait;
 }
 
 static void
@@ -88,8 +110,12 @@ expire_leases(uint64 term, uint64 now_ms)
 	keys = key_store_open(SnapshotSelf, 0, 0);
 	for (int i = 0; i < n; i++)
 	{
-		if (!large_deletion_freezes_lease(ids[i]))
-			propose_expiry(keys, term, ids[i]);
+		if (propose_expiry(keys, term, ids[i]))
+			continue;
+
+		/* Otherwise enough of these would keep all other leases from expiring. */
+		lease_clock_set_aside(ids[i]);
+		awaited_index = large_deletion_index();
 	}
 	key_store_close(keys);
 	worker_commit();
@@ -108,6 +134,8 @@ lease_expiry_tend(void)
 	uint64		now_ms;
 
 	lease_clock_set_term(term);
+	if (awaited_index == 0 || awaited_index != large_deletion_index())
+		lease_clock_take_back();
 
 	/* No lease can be renewed before the first entry of the term, which wakes this worker. */
 	if (lease_clock_needs_load() && pg_atomic_read_u64(&progress->applied_term) == term)
