@@ -30,7 +30,7 @@
 #include "storage/log_store.h"
 #include "storage/state_machine.h"
 
-/* How often a prepared deletion looks whether it is in the way. */
+/* How often the deletion worker looks whether it is in the way. */
 #define LOOK_MS		200
 
 /* A rest lasts so many times the delay that it follows, within a limit. */
@@ -103,12 +103,24 @@ leave(int code, Datum arg)
 	status_wake(WORKER_APPLY);
 }
 
+/* The apply worker queues behind whoever waits for our locks, and so does the reserved index. */
 static void
 check_still_wanted(void)
 {
+	static uint64 look_ms;
+
 	worker_check();
 	if (deletion_status().index != my_index)
 		proc_exit(0);
+	if (monotonic_ms() < look_ms)
+		return;
+	look_ms = monotonic_ms() + LOOK_MS;
+	if (lock_conflict_is_awaited())
+	{
+		ereport(LOG,
+				(errmsg("store deletion worker is restarting because a process waits for its locks")));
+		proc_exit(0);
+	}
 }
 
 /* Return a clock that runs while this process does not. */
@@ -143,7 +155,6 @@ give_way(void)
 	applied_before = applied;
 }
 
-/* The reserved index may never come, and whoever waits for our locks may be the remedy. */
 static void
 await_release(void)
 {
@@ -152,12 +163,6 @@ await_release(void)
 	status_wake(WORKER_APPLY);
 	while (deletion_status().phase != DELETION_RELEASED)
 	{
-		if (lock_conflict_is_awaited())
-		{
-			ereport(LOG,
-					(errmsg("store deletion worker is restarting because a process waits for its locks")));
-			proc_exit(0);
-		}
 		worker_sleep(LOOK_MS);
 		check_still_wanted();
 	}
