@@ -30,45 +30,65 @@ end_with_string(Call *call, int http_status, const char *type, const char *text)
 
 static Buffer member_metrics;	/* text of the member's own */
 static int64_t metrics_until;	/* it need not be asked again until then */
+static bool has_quotas;
 
-/* Tell what the program has counted, and what its member has. */
-static void
-tell_metrics(Call *call)
+/* Append the text of an answer, and free it.  Returns whether there are quotas. */
+static bool
+take_metrics(Buffer *text, PGresult *result)
 {
+	ProtobufField fields[PB_METRICS_HAS_QUOTAS + 1] = {{0}};
+	size_t		length;
+	const uint8_t *answer = service_answer(result, &length);
+
+	if (answer != NULL && protobuf_read(answer, length, fields, PB_METRICS_HAS_QUOTAS + 1))
+		buffer_append(text, fields[PB_METRICS_TEXT].data, fields[PB_METRICS_TEXT].length);
+	PQclear(result);
+	return fields[PB_METRICS_HAS_QUOTAS].value != 0;
+}
+
+/* Tell what the program has counted, what its member has, and the quotas, if they were given. */
+static void
+tell_metrics(void *context, PGresult *quotas)
+{
+	Call	   *call = context;
 	Buffer		text = {0};
 
+	call->query = NULL;
 	metrics_write(&text);
 	buffer_append(&text, member_metrics.data, member_metrics.length);
+	if (quotas != NULL)
+		(void) take_metrics(&text, quotas);
 	call_end_with_page(call, 200, "text/plain; version=0.0.4; charset=utf-8", text.data,
 					   text.length);
 	buffer_free(&text);
 }
 
+/* Quotas are not for every client, so each asks with its own credentials. */
+static void
+add_quotas(Call *call)
+{
+	if (has_quotas && !service_is_busy(call->role))
+		call->query = service_query(SHARES_SNAPSHOT, call->role, "Endpoint/QuotaMetrics", NULL, 0,
+									tell_metrics, call);
+	else
+		tell_metrics(call, NULL);
+}
+
 static void
 on_metrics(void *context, PGresult *result)
 {
-	Call	   *call = context;
-	size_t		length = 0;
-	const uint8_t *answer = service_answer(result, &length);
-	ProtobufReader reader = protobuf_reader(answer, answer == NULL ? 0 : length);
-	ProtobufField field;
-
-	call->query = NULL;
 	/* nothing of it is shown when the member does not answer */
 	member_metrics.length = 0;
-	while (protobuf_next(&reader, &field))
-		if (field.number == PB_METRICS_TEXT)
-			buffer_append(&member_metrics, field.data, field.length);
+	has_quotas = take_metrics(&member_metrics, result);
 	metrics_until = loop_now() + METRICS_MS;
-	PQclear(result);
-	tell_metrics(call);
+	add_quotas(context);
 }
 
 static void
 serve_metrics(Call *call)
 {
 	if (loop_now() < metrics_until)
-		tell_metrics(call);
+		add_quotas(call);
 	else
 		service_ask_page(call, SHARES_SNAPSHOT, "Endpoint/Metrics", NULL, 0, on_metrics);
 }

@@ -11,10 +11,12 @@
 #include "etcd_api/auth.h"
 
 #include "common/compat.h"
+#include "common/release.h"
 #include "etcd_api/mirror.h"
 #include "libpq/crypt.h"
 #include "miscadmin.h"
 #include "storage/row_policy.h"
+#include "storage/table_writer.h"
 #include "utils/acl.h"
 #include "utils/snapmgr.h"
 
@@ -197,6 +199,16 @@ const EtcdError *
 authorize_read_all(const EtcdClient *client, const EtcdRequest *request)
 {
 	return client_may(client, KEY_USE_READ, &everything) ? NULL : &ETCD_DENIED;
+}
+
+/* Quotas name the tenants.  Whoever reads all keys knows them anyway. */
+const EtcdError *
+authorize_quotas(const EtcdClient *client, const EtcdRequest *request)
+{
+	if (OidIsValid(client->role) && release_installed() >= RELEASE_0_3 &&
+		pg_class_aclcheck(table_oid("quotas"), client->role, ACL_SELECT) == ACLCHECK_OK)
+		return NULL;
+	return authorize_read_all(client, request);
 }
 
 static bool

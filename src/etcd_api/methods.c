@@ -217,6 +217,7 @@ static const EtcdMethod methods[] = {
 	{"Endpoint/Report", NULL, authorize_reader, etcd_report},
 	{"Endpoint/Publish", NULL, authorize_reader, etcd_publish_urls},
 	{"Endpoint/Metrics", NULL, authorize_reader, etcd_metrics},
+	{"Endpoint/QuotaMetrics", NULL, authorize_quotas, etcd_quota_metrics, .confirm = CONFIRM_NEVER},
 	{"Endpoint/Login", decode_auth, authorize_login, etcd_login, NULL, EXEMPT_NOBODY},
 	{"Endpoint/RenewTokens", NULL, authorize_renew_tokens, etcd_renew_tokens},
 	{ETCD_OUTCOME_METHOD, decode_numbers, authorize_read_all, etcd_deletion_outcome},

@@ -64,6 +64,7 @@ extern void etcd_append_alarm_errors(const NodeStatus *node, StringInfo buf);
 /* metrics.c */
 extern EtcdExecute etcd_report;
 extern EtcdExecute etcd_metrics;
+extern EtcdExecute etcd_quota_metrics;
 
 /* maintenance.c */
 extern EtcdExecute etcd_member_list;

@@ -154,18 +154,19 @@ append_prefix_gauge(StringInfo text, List *quotas, const char *name, Size offset
 	}
 }
 
-/* Append what store.quotas shows.  etcd has no names for this. */
-static void
-append_prefixes(StringInfo text)
+/* Return what store.quotas shows.  etcd has no names for this. */
+const EtcdError *
+etcd_quota_metrics(EtcdCall *call, StringInfo buf)
 {
 	List	   *quotas = key_quota_read(GetActiveSnapshot());
+	StringInfo	text = makeStringInfo();
 
-	if (quotas == NIL)
-		return;
 	append_prefix_gauge(text, quotas, "store_quota_keys", offsetof(KeyQuota, used.keys));
 	append_prefix_gauge(text, quotas, "store_quota_max_keys", offsetof(KeyQuota, limit.keys));
 	append_prefix_gauge(text, quotas, "store_quota_bytes", offsetof(KeyQuota, used.bytes));
 	append_prefix_gauge(text, quotas, "store_quota_max_bytes", offsetof(KeyQuota, limit.bytes));
+	response_bytes(buf, PB_METRICS_TEXT, (Bytes) {text->data, text->len});
+	return NULL;
 }
 
 const EtcdError *
@@ -197,7 +198,7 @@ etcd_metrics(EtcdCall *call, StringInfo buf)
 					 stats.latency[STAT_TIME_APPLY], stats.counters[STAT_APPLY_TIME]);
 	append_quota(&text);
 	append_peers(&text, node);
-	append_prefixes(&text);
 	response_bytes(buf, PB_METRICS_TEXT, (Bytes) {text.data, text.len});
+	response_number(buf, PB_METRICS_HAS_QUOTAS, key_quota_read(GetActiveSnapshot()) != NIL);
 	return NULL;
 }

@@ -183,6 +183,7 @@ enum
 	PB_WATCH_UNCOMPACTED = 3,	/* the first revision above the compaction revision */
 
 	PB_METRICS_TEXT = 2,
+	PB_METRICS_HAS_QUOTAS = 3,	/* Endpoint/QuotaMetrics has more, for those who may see it */
 };
 
 #endif							/* STORE_ETCD_WIRE_H */

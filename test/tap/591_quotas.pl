@@ -68,6 +68,13 @@ my $metrics = StoreCluster::poll('the metrics',
 like($metrics, qr/^\Q$_\E$/mx, "/metrics has $_")
   for 'store_quota_keys{prefix="/blue/"} 3', 'store_quota_bytes{prefix="/blue/"} 51',
   'store_quota_max_keys{prefix="/\\"\\\\\\\\\\\\012\\\\377"} 5';
+$cluster->add_role('blue', write => '/blue/');
+$cluster->add_role('scraper');
+$cluster->sql_everywhere(q{SELECT store.grant_monitor('scraper')});
+like(($cluster->http($leader, '/metrics', as => 'scraper'))[1], qr/^store_quota_keys/mx,
+	'a role that may monitor sees them');
+like(($cluster->http($leader, '/metrics', as => 'blue'))[1],
+	qr/\A (?! .* store_quota) .* etcd_server_is_leader/sx, 'a tenant sees only the other metrics');
 is(sql(q{SELECT store.remove_quota('/blue/sub/'), store.remove_quota('/blue/sub/')}), 't|f',
 	'a quota is removed once');
 is(put('/blue/sub/2', 0), 'ok', 'and then refuses nothing');
