@@ -320,7 +320,11 @@ key_quota_load(KeyStore *keys)
 void
 key_quota_follow(void)
 {
-	open_accounts(key_quota_read(SnapshotSelf));
+	/* The apply worker goes on, so SnapshotSelf could show two versions of a quota. */
+	Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());
+
+	open_accounts(key_quota_read(snapshot));
+	UnregisterSnapshot(snapshot);
 }
 
 static void
