@@ -119,7 +119,15 @@ my $durable = $original =~ s{^/blue/events/ .* \n}{}mrx;
 damage();
 refuses(\&everything, [ @restore, '-y', '--at', $_->[0] ], @$_[ 1, 2 ], "--at $_->[0]")
   for [ 'now', 2, qr/date/x ], [ '2999-01-01', 1, qr/future/x ], [ '2001-01-01', 1, qr/before/x ];
-succeeds([ @restore, '-y', '--at', $then ], 'a tenant is rolled back to a time');
+my ($kept) = answer([ @restore, '--at', $then ], 'y',
+	sub { sql(q{SELECT put('/blue/many/1', 'x')}) })
+  =~ /restore \s (\S+ [.] snapshot) \s instead/x;
+succeeds([ @restore, '-y', $kept ], 'a rollback that fails leaves a file');
+is(blue(), $durable, 'that finishes it');
+unlink $kept;
+damage();
+($kept) = (storectl(@restore, '-y', '--at', $then))[2] =~ /(\S+ [.] snapshot)/x;
+ok($kept && !-e $kept, 'a tenant is rolled back to a time, and no file remains');
 is(blue(), $durable, 'without the keys whose lease has ended');
 
 damage();

@@ -40,7 +40,8 @@ sub begin_deletion
 {
 	my ($name, $wait) = @_;
 	my $query = "SELECT etcd('KV/DeleteRange', ARRAY[pb(1, '/$name/') || pb(2, '/${name}0')])";
-	my $run = IPC::Run::start([ 'psql', '-Atc', $query, $node->connstr('postgres') ], '>', \my $out);
+	my $run = IPC::Run::start([ 'psql', '-Atc', $query, $node->connstr('postgres') ],
+		'>', \my $output);
 
 	await_sql("SELECT count(*) = 1 $WORKER AND wait_event_type = '$wait'") or die 'no worker';
 	return $run;

@@ -9,7 +9,7 @@ import tempfile
 from argparse import Namespace
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import NamedTuple
@@ -197,6 +197,18 @@ def spool_past(session: Session, options: Namespace, path: Path) -> Scope:
     return scope
 
 
+@contextmanager
+def kept_unless_done(spool: Path, *, is_needed: bool) -> Iterator[None]:
+    """The time may have left the default history when the command is repeated."""
+    kept = spool.with_suffix(".snapshot")
+    if is_needed:
+        kept.hardlink_to(spool)
+        progress(f"if this fails, restore {kept} instead of using --at, and then delete it")
+    yield
+    if is_needed:
+        kept.unlink()
+
+
 def run(options: Namespace) -> Exit:
     prefix: bytes = options.prefix
     with ExitStack() as stack:
@@ -219,7 +231,8 @@ def run(options: Namespace) -> Exit:
         if counts.keys() - {"keep"}:
             progress(f"plan:\n{describe(plan, prefix)}")
             confirm(options, "The tenant's API servers should be stopped meanwhile.")
-            write(session, plan, file, prefix)
-            check_result(session, plan, scope)
+            with kept_unless_done(path, is_needed=options.file is None and scope.origin is None):
+                write(session, plan, file, prefix)
+                check_result(session, plan, scope)
     report(options, result, f"{shown(prefix)} is as it was at revision {file.revision}")
     return Exit.OK
