@@ -16,6 +16,7 @@
 #include "common/subtransaction.h"
 #include "etcd_api/call.h"
 #include "executor/spi.h"
+#include "ipc/node_status.h"
 #include "protocol/command.h"
 #include "utils/guc.h"
 
@@ -26,7 +27,7 @@
 	"   TABLE store.raft_log_2 UNION ALL TABLE store.raft_log_3) AS segments)," \
 	" applied AS (SELECT coalesce(greatest((SELECT max(index) FROM store.raft_applied_0)," \
 	"  (SELECT max(index) FROM store.raft_applied_1)), 0) AS index)," \
-	" own AS (SELECT least((TABLE applied)," \
+	" own AS (SELECT least((TABLE applied), $3," \
 	"  substring(shut_out FROM '" START_INDEX_MARK "([0-9]+)')::bigint) FROM store.raft_state)," \
 	" ends AS (SELECT (SELECT max(index) FROM log) AS last, (SELECT index FROM log" \
 	"  WHERE kind = $2 AND index <= (TABLE own) ORDER BY index DESC LIMIT 1) AS write)" \
@@ -56,15 +57,24 @@ column_number(int number)
 	return strtou64(column_text(number, CurrentMemoryContext), NULL, 10);
 }
 
+/* Without a majority that outvotes it, a member keeps following the other side of a fork. */
+static int64
+last_own_index(void)
+{
+	const NodeStatus *node = status_copy();
+
+	return node->undecided && node->leader != 0 ? (int64) node->start_index : PG_INT64_MAX;
+}
+
 /* The caller's rollback restores the role and the settings. */
 static void
 query_position(void *argument)
 {
 	const PositionQuery *query = argument;
 	LogPosition *position = query->position;
-	Oid			types[] = {INT8OID, INT4OID};
+	Oid			types[] = {INT8OID, INT4OID, INT8OID};
 	Datum		values[] = {Int64GetDatum((int64) query->asked_index),
-		Int32GetDatum(ENTRY_COMMAND)};
+		Int32GetDatum(ENTRY_COMMAND), Int64GetDatum(last_own_index())};
 	int			level = api_open_queries();
 	OwnerScope	scope;
 

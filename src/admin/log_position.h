@@ -6,7 +6,7 @@
  * After a restore, two logs can hold different entries at the same index and term,
  * so entries are compared by a digest.  Raft does not notice such a fork, and appends
  * the same entries to both logs until the states are found to differ.  The last write
- * of the member that is then outvoted is the last one from before it started.
+ * of a member whose state is not the majority's is the last one from before it started.
  *
  * All of this is read from the tables, and works on a detached node.
  *

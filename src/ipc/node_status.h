@@ -104,6 +104,7 @@ typedef struct NodeStatus
 	uint64		leader;			/* 0: none known */
 	char		last_leader[STORE_NAME_SIZE];	/* the last one known */
 	uint64		first_index;	/* of the log */
+	uint64		start_index;	/* the end of the log when this node started */
 	uint64		next_id;		/* of the membership; 0: not committed */
 	uint32		n_members;
 	MemberStatus members[RAFT_MAX_MEMBERS];

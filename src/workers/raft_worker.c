@@ -568,6 +568,7 @@ publish(void)
 	status.term = worker.update.term;
 	strlcpy(status.last_leader, worker.last_leader, sizeof(status.last_leader));
 	status.first_index = raft_first_index(&worker.node);
+	status.start_index = this_node.origin.log_end;
 	status_report_members(&worker.node, &status);
 	status_publish(&status);
 	status_report_problems(worker.update.leader, worker.removed, worker.now_ms);

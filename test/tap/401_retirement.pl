@@ -128,7 +128,11 @@ for my $in_later_term (0, 1)
 	put($one, "more-$in_later_term-$_") for 1 .. 5;
 	$_->restart for $one, $two;
 	put($one, "restarted-$in_later_term");
+	$two->stop;
 	$three->start;
+	reports($_, qr/has forked from that of "/, $_->name . ' reports it without a majority')
+	  for $one, $three;
+	$two->start;
 	reports($three, qr/this node is detached/, 'the member in the minority stops');
 	reports($_, qr/has forked from that of "/, $_->name . ' reports it') for $cluster->nodes;
 	refuses($three, 'SELECT store.rejoin()', qr/^55000 .*has forked/s, 'rejoin() keeps its writes');
