@@ -296,6 +296,29 @@ key_txn_only_reads(KeyStore *store, KeyTxn *txn)
 	return txn_branch_only_reads(txn, txn->succeeded);
 }
 
+static List *
+add_deleted_ranges(List *ranges, const KeyTxn *txn)
+{
+	int			n_ops;
+	KeyOp	   *ops = branch_of(txn, &n_ops);
+
+	for (int i = 0; i < n_ops; i++)
+	{
+		if (ops[i].kind == KEY_OP_DELETE)
+			ranges = lappend(ranges, &ops[i].u.delete.range);
+		else if (ops[i].kind == KEY_OP_TXN)
+			ranges = add_deleted_ranges(ranges, ops[i].u.txn);
+	}
+	return ranges;
+}
+
+List *
+key_txn_deleted_ranges(KeyStore *store, KeyTxn *txn)
+{
+	choose_branches(store, txn);
+	return add_deleted_ranges(NIL, txn);
+}
+
 /* What the operations checked so far will have done when the next one is executed. */
 typedef struct EarlierWrites
 {

@@ -16,6 +16,7 @@
 
 #include "common/store.h"
 #include "lib/stringinfo.h"
+#include "nodes/pg_list.h"
 #include "storage/key_range.h"
 
 /* In the log, so the values are for ever. */
@@ -84,5 +85,8 @@ extern bool key_request_finds_lease(KeyStore *store, KeyMethod method, Bytes req
 
 /* Tell whether a transaction only reads, as the keys are now, and choose its branches. */
 extern bool key_txn_only_reads(KeyStore *store, KeyTxn *txn);
+
+/* List the KeyRanges that a transaction deletes, as the keys are now. */
+extern List *key_txn_deleted_ranges(KeyStore *store, KeyTxn *txn);
 
 #endif							/* STORE_KEY_REQUEST_H */

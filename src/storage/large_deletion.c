@@ -58,6 +58,7 @@ typedef struct Scope
 	List	   *deleted;		/* KeyRange */
 	List	   *compared;
 	int64		lease;			/* 0: none */
+	KeyTxn		txn;			/* if the request is one */
 } Scope;
 
 static struct
@@ -124,13 +125,12 @@ static bool
 find_scope(uint64 method, Bytes request, Scope *scope)
 {
 	DeleteRequest *delete = palloc(sizeof(DeleteRequest));
-	KeyTxn		txn;
 
 	*scope = (Scope) {0};
 	if (method == KEY_DELETE_RANGE)
 		return etcd_decode_delete(request, delete) == NULL && add_delete(scope, delete);
 	if (method == KEY_TXN)
-		return etcd_decode_accepted_txn(request, &txn) == NULL && add_txn(scope, &txn);
+		return etcd_decode_accepted_txn(request, &scope->txn) == NULL && add_txn(scope, &scope->txn);
 	return (method == KEY_LEASE_REVOKE || method == KEY_LEASE_EXPIRE) &&
 		etcd_decode_numbers(request, &scope->lease, 1) == NULL && scope->lease != 0;
 }
@@ -156,6 +156,10 @@ large_deletion_wrap(KeyStore *keys, KeyMethod method, Bytes *request)
 
 	if (!find_scope(method, *request, &scope))
 		return false;
+
+	/* Or a branch that is never taken could freeze keys again and again. */
+	if (method == KEY_TXN)
+		scope.deleted = key_txn_deleted_ranges(keys, &scope.txn);
 	if (scope.lease != 0)
 		key_store_scan_lease(keys, scope.lease, add_to_sample, &sample);
 	foreach(lc, scope.deleted)
