@@ -58,7 +58,8 @@ sub begin_held
 	my ($method, $message) = @_;
 	my $holder = $leader->background_psql('postgres');
 
-	$holder->query_safe('SELECT pg_advisory_lock(1)');
+	$holder->query_safe(q{SET allow_system_table_mods = on; BEGIN;
+		SELECT FROM store.keys WHERE key LIKE '%/2000' FOR SHARE});
 	my $request = begin($method, $message);
 	await_sql("SELECT count(*) = 1 $WORKER AND wait_event_type = 'Lock'");
 	return ($holder, $request);
@@ -75,14 +76,6 @@ SQL
 }
 
 EtcdSql::install($leader);
-sql(<<'SQL');
-CREATE FUNCTION hold(key bytea) RETURNS int IMMUTABLE LANGUAGE plpgsql AS $$
-BEGIN
-	PERFORM pg_advisory_xact_lock_shared(1) WHERE key LIKE '%/2000';
-	RETURN 0;
-END $$;
-CREATE INDEX ON store.key_events_0 (hold(key)) WHERE deleted;
-SQL
 fill($_) for qw(blue red);
 sql(q{SELECT store.set_quota('/blue/')});
 my %watch = map { $_ => begin('watch', { create_request => { prefix($_),
@@ -162,8 +155,10 @@ is($response->{responses}[0]{response_delete_range}{deleted}, $KEYS, 'a transact
 cmp_ok(finish($waiting[0])->{header}{revision}, '>', $response->{header}{revision},
 	'before the key that it compared goes');
 fill('txn');
+$first = put('/green/3')->{header}{revision};
 ok(!finish(begin('kv/txn', $txn))->{succeeded}, 'one whose comparison fails');
 is(count('txn'), $KEYS, 'deletes nothing');
+cmp_ok(put('/green/3')->{header}{revision} - $first, '<', 2048, 'and reserves no revision');
 
 $first = StoreCluster::poll('keys with a short lease', sub {
 	my $lease = $cluster->request($leader, 'lease/grant', { TTL => 2 })->{ID};

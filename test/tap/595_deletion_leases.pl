@@ -26,47 +26,39 @@ sub is_gone
 	return ok(await_sql("SELECT count(*) = 0 FROM store.keys WHERE key LIKE '/$name/%'"), $title);
 }
 
-# With lock 1 the deletion worker waits, and with lock 2 it crawls.
+# Make the deletion worker wait when it comes to a key.
 sub hold
 {
-	my ($lock) = @_;
+	my ($key, $first) = @_;
 	my $holder = $node->background_psql('postgres');
 
-	$holder->query_safe("SELECT pg_advisory_lock($lock)");
+	$holder->query_safe(($first // '') . qq{; SET allow_system_table_mods = on; BEGIN;
+		SELECT FROM store.keys WHERE key = '$key' FOR SHARE});
 	return $holder;
 }
 
 sub begin_deletion
 {
-	my ($name, $wait) = @_;
+	my ($name) = @_;
 	my $query = "SELECT etcd('KV/DeleteRange', ARRAY[pb(1, '/$name/') || pb(2, '/${name}0')])";
 	my $run = IPC::Run::start([ 'psql', '-Atc', $query, $node->connstr('postgres') ],
 		'>', \my $output);
 
-	await_sql("SELECT count(*) = 1 $WORKER AND wait_event_type = '$wait'") or die 'no worker';
+	await_sql("SELECT count(*) = 1 $WORKER AND wait_event_type = 'Lock'") or die 'no worker';
 	return $run;
 }
 
 sql('CREATE EXTENSION store');
 EtcdSql::install($node);
 sql(<<'SQL');
-CREATE FUNCTION hold(key bytea) RETURNS int IMMUTABLE LANGUAGE plpgsql AS $$
-BEGIN
-	IF key LIKE '/large/%' THEN
-		PERFORM pg_advisory_xact_lock_shared(1);
-		PERFORM pg_sleep(0.01) WHERE NOT pg_try_advisory_xact_lock_shared(2);
-	END IF;
-	RETURN 0;
-END $$;
-CREATE INDEX ON store.key_events_0 (hold(key)) WHERE deleted;
 CREATE FUNCTION put_large(lease int) RETURNS bigint
 	RETURN (SELECT etcd('KV/Put', array_agg(pb(1, '/large/' || i) || pb(2, repeat('x', 800000))
 		|| pb(3, lease))) FROM generate_series(1, 3) AS i);
 SQL
 
 # The expiry of a lease is scheduled, and then the term changes.
-my $holder = hold(1);
-sql(q{SELECT etcd('Lease/LeaseGrant', ARRAY[pb(1, 5) || pb(2, 1)]); SELECT put_large(1)});
+my $holder = hold('/large/1',
+	q{SELECT etcd('Lease/LeaseGrant', ARRAY[pb(1, 5) || pb(2, 1)]); SELECT put_large(1)});
 await_sql("SELECT count(*) = 1 $WORKER AND wait_event_type = 'Lock'") or die 'no expiry';
 my $term = sql('SELECT term FROM store.status');
 sql(q{SELECT pg_terminate_backend(pid) FROM pg_stat_activity
@@ -77,14 +69,13 @@ $holder->quit;
 is_gone('large', 'and it ends');
 
 # More leases than can await their revocation have keys that are being deleted.
-$holder = hold(1);
+$holder = hold('/large/1', 'SELECT put_large(0)');
 sql(<<'SQL');
-SELECT put_large(0);
 SELECT etcd('Lease/LeaseGrant', array_agg(pb(1, 8) || pb(2, i))),
 	etcd('KV/Put', array_agg(pb(1, '/large/leased/' || i) || pb(3, i)))
 FROM generate_series(100, 1199) AS i GROUP BY i / 100;
 SQL
-my $deletion = begin_deletion('large', 'Lock');
+my $deletion = begin_deletion('large');
 sql(q{SELECT etcd('Lease/LeaseGrant', ARRAY[pb(1, 9) || pb(2, 2)]),
 	etcd('KV/Put', ARRAY[pb(1, '/neighbor/lock') || pb(3, 2)])});
 is_gone('neighbor', "a neighbor's lease expires meanwhile");
@@ -96,10 +87,17 @@ sql(<<'SQL');
 SELECT etcd('KV/Put', array_agg(pb(1, '/large/' || i)))
 FROM generate_series(1, 10000) AS i GROUP BY i / 200
 SQL
-$holder = hold(2);
-$deletion = begin_deletion('large', 'Timeout');
-is($node->psql('postgres', q{SET lock_timeout = '1min'; BEGIN; LOCK store.keys IN SHARE MODE}), 0,
-	'a deletion that is being prepared gives way to whoever waits for its locks');
+$holder = hold('/large/9999');
+my $at_start = hold('/large/1');
+$deletion = begin_deletion('large');
+my $lock = IPC::Run::start([ 'psql', $node->connstr('postgres'), '-qc',
+	q{SET lock_timeout = '1min'; BEGIN; LOCK store.keys IN SHARE MODE} ]);
+
+# The worker looks for such processes five times per second.
+await_sql(q{SELECT count(*) > 0 FROM pg_locks WHERE relation = 'store.keys'::regclass
+	AND mode = 'ShareLock' AND waitstart < now() - interval '0.3 s'}) or die 'no lock request';
+$at_start->quit;
+ok($lock->finish, 'a deletion that is being prepared gives way to whoever waits for its locks');
 $holder->quit;
 $deletion->finish;
 is_gone('large', 'and is completed later');
