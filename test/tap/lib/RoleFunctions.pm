@@ -24,7 +24,7 @@ my %FUNCTIONS = (
 	join => [ 'superuser', q{'host=nowhere'} ],
 	rejoin => [ 'superuser', '' ],
 	keep_identity => [ 'superuser', '' ],
-	is_purged => [ 'superuser', '1' ],
+	is_purged => [ 'grants', '1', 'partly' ],
 	etcd_call => [ 'keys', q{'KV/Range', '\x0a0161'} ],
 	etcd_calls => [ 'keys', q{'{KV/Range}', '{"\\\\x0a0161"}', '{NULL}'} ],
 	etcd_changes => [ 'keys', '0' ],
