@@ -130,7 +130,8 @@ find_scope(uint64 method, Bytes request, Scope *scope)
 	if (method == KEY_DELETE_RANGE)
 		return etcd_decode_delete(request, delete) == NULL && add_delete(scope, delete);
 	if (method == KEY_TXN)
-		return etcd_decode_accepted_txn(request, &scope->txn) == NULL && add_txn(scope, &scope->txn);
+		return etcd_decode_accepted_txn(request, &scope->txn) == NULL &&
+			add_txn(scope, &scope->txn);
 	return (method == KEY_LEASE_REVOKE || method == KEY_LEASE_EXPIRE) &&
 		etcd_decode_numbers(request, &scope->lease, 1) == NULL && scope->lease != 0;
 }

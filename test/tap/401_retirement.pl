@@ -130,8 +130,11 @@ for my $in_later_term (0, 1)
 	put($one, "restarted-$in_later_term");
 	$two->stop;
 	$three->start;
-	reports($_, qr/has forked from that of "/, $_->name . ' reports it without a majority')
-	  for $one, $three;
+	reports($three, qr/differs|this node is detached/, 'the third has met the other side');
+
+	# It forgets what it saw before the third had applied its writes.
+	$one->restart;
+	reports($one, qr/has forked from that of "/, 'the fork is reported without a majority');
 	$two->start;
 	reports($three, qr/this node is detached/, 'the member in the minority stops');
 	reports($_, qr/has forked from that of "/, $_->name . ' reports it') for $cluster->nodes;

@@ -144,7 +144,8 @@ cmp_ok(finish($waiting[1])->{header}{revision}, '>', $revision, 'and none leaves
 fill('txn');
 $cluster->request($leader, 'kv/put', put_of('/guard', lease => 8));
 my $txn = { compare => [ { key => b64('/guard'), target => 'VERSION', version => 1 } ],
-	success => [ { request_delete_range => { prefix('txn') } } ] };
+	success => [ { request_delete_range => { prefix('txn') } } ],
+	failure => [ { request_delete_range => { key => b64('/green/3') } } ] };
 ($holder, $deletion) = begin_held('kv/txn', $txn);
 $first = put('/green/2')->{header}{revision};
 @waiting = begin('lease/revoke', { ID => 8 });
