@@ -220,7 +220,7 @@ lock_conflict_is_awaited(void)
 	{
 		const LockInstanceData *lock = &locks->locks[i];
 
-		/* CREATE INDEX CONCURRENTLY waits for virtual transactions, and holds nobody up. */
+		/* CREATE INDEX CONCURRENTLY waits for virtual transactions, and blocks no process. */
 		found = lock->waitLockMode != NoLock &&
 			lock->locktag.locktag_type != LOCKTAG_VIRTUALTRANSACTION &&
 			list_member_int(find_blockers(locks, lock->pid, NIL), MyProcPid);

@@ -201,7 +201,7 @@ authorize_read_all(const EtcdClient *client, const EtcdRequest *request)
 	return client_may(client, KEY_USE_READ, &everything) ? NULL : &ETCD_DENIED;
 }
 
-/* Quotas name the tenants.  Whoever reads all keys knows them anyway. */
+/* Quotas name the tenants, which a role that reads all keys sees anyway. */
 const EtcdError *
 authorize_quotas(const EtcdClient *client, const EtcdRequest *request)
 {

@@ -103,7 +103,7 @@ leave(int code, Datum arg)
 	status_wake(WORKER_APPLY);
 }
 
-/* The apply worker queues behind whoever waits for our locks, and so does the reserved index. */
+/* A process that waits for our locks blocks the apply worker, and so the reserved index. */
 static void
 check_still_wanted(void)
 {
