@@ -1,5 +1,6 @@
 """Guards against servers and races that need simulating.  Run by 356_guard_mirror_follow.pl."""
 
+import os
 import tempfile
 import unittest
 from argparse import Namespace
@@ -17,6 +18,8 @@ from storectl.etcd_messages import pb
 from storectl.mirror import cutover, feed
 from storectl.mirror.follower import Follower
 from storectl.mirror.target import Checkpoint, Conflict, Target
+from storectl.snapshot_file import SnapshotFile
+from storectl.tenant import records, restoring, sources
 
 
 def kine_follower():
@@ -198,6 +201,70 @@ class Guards(unittest.TestCase):
         bundle = Mock(cluster_id=None)
         with self.assertRaisesRegex(CommandError, "another store"):
             Enrollment.check_same_cluster(Mock(session=own, donor=donor, bundle=bundle))
+
+
+class TenantRestore(unittest.TestCase):
+    """The tenant is empty, and had one key at the time of --at."""
+
+    KEYS = [records.Key(b"/blue/a", b"hunter2")]
+
+    def setUp(self):
+        self.directory = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.addCleanup(os.umask, os.umask(0o022))
+        self.enterContext(patch.object(tempfile, "tempdir", str(self.directory)))
+        self.write, self.readable = Mock(), Mock()
+        self.find_past = Mock(return_value=(sources.Scope(b"/blue/"), 9))
+        steps = dict.fromkeys(("check_quotas", "check_result", "progress", "report"), Mock())
+        steps |= {"connect": MagicMock(), "warn": Mock(), "write": self.write}
+        self.enterContext(patch.multiple(restoring, **steps))
+        reads = {"check_readable": self.readable, "find_past": self.find_past}
+        self.enterContext(patch.multiple(sources, past=lambda *_: self.KEYS, **reads))
+
+    def restore(self, **options):
+        defaults = {"prefix": b"/blue/", "file": None, "at": None, "yes": True}
+        snapshot.restore(Namespace(**defaults | {"on_server": False, "dry_run": False} | options))
+
+    def saved(self):
+        path = self.directory / "blue"
+        path.write_bytes(b"".join(records.write(b"/blue/", 9, None, self.KEYS)))
+        return path
+
+    def left_by_interrupted_rollback(self):
+        self.write.side_effect = KeyboardInterrupt
+        self.assertRaises(KeyboardInterrupt, self.restore, at="2026-03-01")
+        return list(self.directory.iterdir())
+
+    def test_corrupt_file_is_not_restored(self):
+        path = self.saved()
+        path.write_bytes(path.read_bytes().replace(b"hunter2", b"hunter3"))
+        self.assertRaisesRegex(CommandError, "corrupt", self.restore, file=path)
+        self.write.assert_not_called()
+
+    def test_role_that_sees_part_of_the_prefix_writes_nothing(self):
+        self.readable.side_effect = CommandError("permission denied")
+        self.assertRaisesRegex(CommandError, "denied", self.restore, file=self.saved())
+        self.write.assert_not_called()
+
+    def test_dry_run_does_not_restore_a_whole_store(self):
+        options = {"file": self.saved(), "prefix": None, "dry_run": True}
+        with patch.object(snapshot, "restore_all") as restore_all:
+            self.assertRaisesRegex(CommandError, "require --prefix", self.restore, **options)
+        restore_all.assert_not_called()
+
+    def test_finished_rollback_leaves_no_file(self):
+        self.restore(at="2026-03-01")
+        self.write.assert_called_once()
+        self.assertEqual(list(self.directory.iterdir()), [])
+
+    def test_interrupted_rollback_leaves_a_private_file(self):
+        (path,) = self.left_by_interrupted_rollback()
+        self.assertEqual(list(records.read(SnapshotFile.verify(path), b"/")), self.KEYS)
+        self.assertEqual(path.stat().st_mode & 0o777, 0o600)
+
+    def test_partly_retained_past_leaves_no_file(self):
+        """Restoring that file would delete the keys that were not retained."""
+        self.find_past.return_value = sources.Scope(b"/blue/", "/blue", ("Event",)), 9
+        self.assertEqual(self.left_by_interrupted_rollback(), [])
 
 
 if __name__ == "__main__":

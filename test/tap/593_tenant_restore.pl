@@ -43,7 +43,7 @@ SELECT store.retain(NULL, '1 day', origin => '/blue', except_kinds => '{Event}')
 SELECT store.put(object('Note', 'shop', 'a')), etcd('Lease/LeaseGrant',
 	ARRAY[pb(1, 9999) || pb(2, 7)]);
 SELECT put(tenant || '/configmaps/shop/a', object('ConfigMap', 'shop', 'a', '{"data": "hunter2"}')),
-	put(tenant || '/plain', 'v') FROM unnest('{/blue, /blue2, /green}'::text[]) AS tenant;
+	put(tenant || '/plain', 'v') FROM unnest('{/amber, /blue, /blue2, /green}'::text[]) AS tenant;
 SELECT put('/blue/many/' || i, '') FROM generate_series(1, 150) AS i;
 SELECT etcd('KV/Put', ARRAY[pb(1, '/blue/events/shop/e') || pb(2,
 	object('Event', 'shop', 'e')::text) || pb(3, 7)]);
@@ -83,6 +83,7 @@ for my $file ($own, $full)
 }
 my $revision = sql('SELECT store.barrier()');
 succeeds([ @restore, $own ], 'repeating it');
+succeeds([ qw(snapshot restore -y --prefix /blue/), $own, @admin ], 'also with access to all keys');
 is(sql('SELECT store.barrier()'), $revision, 'writes nothing');
 is(others(), $others, 'other tenants keep their keys and their history');
 unlike(slurp_file($node->logfile) =~ s/.*? \b etcd_call \b//rsx, qr/hunter2|68756e74657232/x,
