@@ -204,7 +204,8 @@ class Page(unittest.TestCase):
             state("Secret/s", None, {"annotations": {LAST_APPLIED: v, "a": v}}, data={"k": v})
             for v in ("hunter2", "hunter3")
         )
-        result = timeline((None, old), (old, new), (new, None), shows_noise=True)
+        kindless = {"data": {"other": "hunter4"}}
+        result = timeline((None, old), (old, new), (kindless, new), (new, None), shows_noise=True)
         for output in page.render(result), printed(result, True), str(text.document(result)):
             self.assertIn("data.k: changed (hidden)", output)
             self.assertNotRegex(output, "hunter|[0-9a-f]{64}")

@@ -143,6 +143,13 @@ class Credentials(unittest.TestCase):
         self.assertEqual(response.connection.sock.gettimeout(), 3600)
         client.read(response)
 
+    def test_refusal_is_not_taken_for_absence(self):
+        client = self.client(self.config({"token": TOKEN}))
+        self.assertIsNone(client.get("/api/v1/persistentvolumes/disk"))
+        for status in 403, 503:
+            self.server.refusals = {"/disk": status}
+            self.assertRaises(ApiError, client.get, "/api/v1/persistentvolumes/disk")
+
     def test_plugin_runs_only_for_a_new_token(self):
         status = {"token": "%s", "expirationTimestamp": "2001-01-01T00:00:00Z"}
         output = json.dumps({"apiVersion": VERSION, "kind": "ExecCredential", "status": status})

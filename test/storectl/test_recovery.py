@@ -1,4 +1,4 @@
-"""The decisions of "storectl recover", on simulated members.  Run by 431_recovery_plan.pl."""
+"""The decisions of "storectl recover" and its neighbors, on simulated members.  Run by 431."""
 
 import os
 import random
@@ -7,17 +7,21 @@ import unittest
 from argparse import Namespace
 from contextlib import suppress
 from pathlib import Path
-from unittest.mock import Mock, patch
+from unittest.mock import MagicMock, Mock, patch
 from uuid import UUID
 
 import psycopg2
 
-from storectl import pem
-from storectl.commands import member, recover, snapshot
+from storectl import issuing, pem, recording, rotation_checks
+from storectl import survey as status_survey
+from storectl.bundle import Bundle, Member
+from storectl.commands import member, recover, snapshot, verify
 from storectl.database import Session
+from storectl.diagnosis import Commands
 from storectl.errors import CommandError
 from storectl.recovery import plan, survey, writes
 from storectl.recovery.survey import Node, Survey
+from storectl.rotation import Rotation
 
 SEED = int(os.environ.get("STORE_SEED", "1"))
 ROUNDS = int(os.environ.get("FUZZ_ROUNDS", "2000"))
@@ -65,6 +69,10 @@ class Choice(unittest.TestCase):
 
     def test_unrelated_clusters_need_a_choice(self):
         self.refuses("separate clusters", node("a", [1]), node("b", [], OTHER))
+
+    def test_later_recovery_of_another_cluster_is_no_successor(self):
+        stranger = node("b", [1, 2], cluster_id(4, family=b"else"))
+        self.refuses("separate clusters", node("a", [1]), stranger)
 
     def test_serving_cluster_discards_no_stranger(self):
         self.refuses("serves clients", node("a", [1], serves=True), node("b", [], OTHER))
@@ -191,6 +199,55 @@ class Neighbors(unittest.TestCase):
         job.founder.rows.return_value = [{"resources": 2, "keys": 2, "changed": False}]
         with self.assertRaisesRegex(CommandError, "3 keys, of which 2 were found"):
             snapshot.check_contents(job, file, is_resumed=False)
+
+    def test_verify_advises_a_rebuild_only_from_a_majority(self):
+        def hint(*verdicts):
+            rows = [dict.fromkeys(verify.COLUMNS, "a") | {"agrees": each} for each in verdicts]
+            connect = Mock(return_value=Mock(members=list, run_long=lambda *_: rows))
+            with patch.multiple(verify, connect=connect, report=Mock()):
+                with self.assertRaises(CommandError) as caught:
+                    verify.run(None)
+            return caught.exception.hint
+
+        self.assertIn("member replace", hint(False, True, True))
+        self.assertNotIn("member replace", hint(False, True, None))
+
+    def test_status_prints_no_password(self):
+        commands = Commands(Mock(bundle=None), "host=a password=hunter2 sslpassword=hunter3", None)
+        self.assertEqual(commands.here("recover"), "storectl recover --dsn host=a")
+
+    def test_status_lets_no_member_weaken_tls(self):
+        session = MagicMock(status=lambda: {"name": "a", "message": ""})
+        session.rows.return_value = [{"is_standby": False, "version": "0.3", "declared": ""}]
+        session.members.return_value = [{"name": "b", "conninfo": "host=b sslmode=disable"}]
+        with patch.object(status_survey, "Session", return_value=session):
+            found = status_survey.Survey.inspect(Mock(timeout=1), Mock())
+        self.assertEqual(found.members["b"]["options"], {"host": "b"})
+
+
+class Directory(unittest.TestCase):
+    def setUp(self):
+        self.path = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        issuing.issue(issuing.Request(self.path, [Member.parse("a")]))
+
+    def test_unrelated_cluster_is_not_recorded(self):
+        for its, recorded in (OLD, OLD), (OTHER, OLD), (NEW, NEW), (OLD, NEW):
+            session = Mock(members=list, **{"cluster_id.return_value": its})
+            recording.record(session, self.path / "admin")
+            self.assertEqual(Bundle.load(self.path / "a").cluster_id, recorded)
+
+    def test_repeated_rotation_step_keeps_the_old_key(self):
+        old, rotation = (self.path / "ca.key").read_bytes(), Rotation(self.path, 365)
+        rotation.begin(None)
+        rotation.enter("reissue")
+        rotation.write()
+        self.assertEqual((rotation.retire() / "old.key").read_bytes(), old)
+
+    def test_rotation_cuts_off_no_unlisted_member(self):
+        rotation, session = Rotation(self.path, 365), Mock(members=lambda: [{"name": "b"}])
+        rotation.begin(None)
+        with patch.object(rotation_checks, "Session", return_value=session):
+            self.assertRaisesRegex(CommandError, "members: b", rotation_checks.Survey, rotation)
 
 
 def corrupt(rng, data):
