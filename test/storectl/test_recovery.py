@@ -243,6 +243,23 @@ class Directory(unittest.TestCase):
         rotation.write()
         self.assertEqual((rotation.retire() / "old.key").read_bytes(), old)
 
+    def test_rotation_without_the_old_key_retires_no_key(self):
+        (self.path / "ca.key").unlink()
+        rotation = Rotation(self.path, 365)
+        rotation.begin(None)
+        rotation.enter("reissue")
+        rotation.write()
+        self.assertEqual([path.name for path in rotation.retire().iterdir()], ["old.crt"])
+
+    def test_rotation_overwrites_no_shared_ca(self):
+        shared = Path(self.enterContext(tempfile.TemporaryDirectory()), "shared")
+        for path in (self.path / name for name in ("ca.key", "ca.crt", "a/ca.crt")):
+            path.rename(shared)
+            path.symlink_to(shared)
+            with self.assertRaisesRegex(CommandError, "would overwrite .*shared"):
+                Rotation(self.path, 365).begin(None)
+            shared.replace(path)
+
     def test_rotation_cuts_off_no_unlisted_member(self):
         rotation, session = Rotation(self.path, 365), Mock(members=lambda: [{"name": "b"}])
         rotation.begin(None)

@@ -56,8 +56,17 @@ class Rotation:
         key = pem.read_key(paths[1], is_ca=True)
         return pki.Authority(self.read("new.crt") + self.read("old.crt"), key, 1, *paths)
 
+    def check_links(self) -> None:
+        """A link may lead to a CA that other programs use, such as kubeadm's."""
+        trusts = [bundle.directory / "ca.crt" for bundle in self.bundles]
+        for path in (self.directory / "ca.key", self.directory / "ca.crt", *trusts):
+            if path.is_symlink() and not path.resolve().is_relative_to(self.directory.resolve()):
+                message = f"the rotation would overwrite {path.resolve()}"
+                raise CommandError(message, f"Replace the link {path} with a copy.")
+
     def begin(self, supplied: tuple[Path, Path] | None) -> None:
         """Check everything that the later steps need.  The old key is not among that."""
+        self.check_links()
         current = self.directory / "ca.crt"
         trusted, old = pem.read_certificates(current), pem.public_part(current.read_bytes())
         if supplied:
@@ -112,7 +121,7 @@ class Rotation:
     def write(self) -> None:
         """Bring all files to the current step."""
         key = self.directory / "ca.key"
-        if self.step == "reissue" and key.exists() and not (self.state / "old.key").exists():
+        if self.step == "reissue" and key.exists() and key.read_bytes() != self.read("new.key"):
             write_file(self.state / "old.key", key.read_bytes())
         self.publish(self.read("new.crt") + (b"" if self.step == "drop" else self.read("old.crt")))
         if self.step != "trust":
