@@ -32,8 +32,7 @@ sub hear
 # Until it was told of this index; returns all until then.
 sub hear_until
 {
-	my ($session, $index) = @_;
-	my @heard;
+	my ($session, $index, @heard) = @_;
 
 	StoreCluster::poll(
 		"a notification of $index",
@@ -219,7 +218,7 @@ push @made, put('Pod', 'mine', 'after the notify worker ended');
 my @late = hear($stuck, 'COMMIT');
 push @heard, hear_until($all, $made[-1]);
 is_deeply(versions(@heard), \@made, 'once it is done, all of it comes, and nothing twice');
-push @late, hear_until($stuck, $made[-1]);
+@late = hear_until($stuck, $made[-1], @late);
 is_deeply(versions(@late), \@made, 'to it, too');
 ok( StoreCluster::poll('the problem to go', sub { $cluster->status($node, 'problem') eq '' }),
 	'and the node is well again');
