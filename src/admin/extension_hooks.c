@@ -30,6 +30,7 @@
 #include "catalog/objectaccess.h"
 #include "catalog/pg_database.h"
 #include "catalog/pg_extension.h"
+#include "cluster/lock_conflict.h"
 #include "commands/dbcommands.h"
 #include "commands/defrem.h"
 #include "commands/extension.h"
@@ -214,6 +215,13 @@ check_database_statement(Node *stmt)
 					   "Set store.database to another name, restart the server, move the database, and then set it back and restart again.");
 }
 
+static bool
+drops_store(const Node *stmt)
+{
+	return IsA(stmt, DropStmt) && ((const DropStmt *) stmt)->removeType == OBJECT_EXTENSION &&
+		list_member(((const DropStmt *) stmt)->objects, makeString(pstrdup("store")));
+}
+
 static void
 process_utility(PlannedStmt *pstmt, const char *queryString, bool readOnlyTree,
 				ProcessUtilityContext context, ParamListInfo params,
@@ -226,6 +234,10 @@ process_utility(PlannedStmt *pstmt, const char *queryString, bool readOnlyTree,
 		strcmp(((CreateExtensionStmt *) stmt)->extname, "store") == 0)
 		check_create_extension();
 	check_database_statement(stmt);
+
+	/* The workers wait for all of it, and a busy server needs longer than store.max_apply_delay. */
+	if (drops_store(stmt) && OidIsValid(get_extension_oid("store", true)))
+		lock_conflict_spare_me();
 
 	/* pg_dump reads this table, and no other of the store. */
 	if (IsA(stmt, CopyStmt) && strstr(queryString, "store.dumped_policies WHERE false"))

@@ -1,5 +1,5 @@
-# ALTER EXTENSION UPDATE may block the apply worker beyond store.max_apply_delay while it
-# works, but not from an idle transaction.
+# ALTER EXTENSION UPDATE and DROP EXTENSION may block the workers beyond store.max_apply_delay
+# while they work, but not from an idle transaction.
 
 use strict;
 use warnings;
@@ -39,5 +39,18 @@ $node->poll_query_until('postgres',
 is($node->safe_psql('postgres', "$PUT; SELECT installed_version = default_version
 	FROM pg_available_extensions WHERE name = 'store'"), "Replaced\nt", 'a slow update succeeds');
 $slow->quit;
+
+is((StoreCluster::sqlstate($node, <<'SQL'))[1], '', 'so does a slow DROP EXTENSION');
+DO $$
+BEGIN
+	DROP EXTENSION store;
+	WHILE NOT EXISTS (SELECT FROM pg_locks JOIN pg_stat_activity USING (pid)
+		WHERE waitstart < clock_timestamp() - interval '3 s' AND backend_type = 'store raft worker')
+	LOOP
+		PERFORM pg_sleep(0.1), pg_stat_clear_snapshot();
+	END LOOP;
+END
+$$;
+SQL
 
 done_testing();
