@@ -10,7 +10,7 @@ use Test::More;
 my %TESTS = (
 	passes => 'ok(1); ok(1); done_testing',
 	fails => 'ok(0); ok(0); done_testing',
-	dies => 'ok(1); die',
+	dies => 'ok(1); die "no quorum"',
 	bails_out => 'BAIL_OUT("no server")',
 	exits_badly => 'ok(1); done_testing; exit 3',
 	skips_all => 'plan skip_all => "no tool"',
@@ -43,6 +43,7 @@ like(prove('true', 'passes'), qr/^2 passed, 0 failed, 0 skipped\nexit 0$/m, 'a p
 my $output = prove('', qw(bails_out dies exits_badly fails passes));
 like($output, qr/^4 passed, 5 failed, 0 skipped\nexit 1$/m, 'each failure is counted');
 like($output, qr/^not ok - $_\.pl/m, "$_ is named") for qw(bails_out dies exits_badly fails);
+like($output, qr/^not ok - dies\.pl did not finish: no quorum/m, 'with the cause of its death');
 
 $output = prove('', qw(skips_all skips_one));
 like($output, qr/^1 passed, 0 failed, 2 skipped\nexit 0$/m, 'skips do not count as passed');
