@@ -40,6 +40,7 @@ static uint64 looked_ms;
 static bool low;				/* this node */
 static bool closing;			/* as the leader, say that all must refuse */
 static uint64 handed_over_ms;	/* when we last tried to; 0: not since we are low */
+static uint64 slow_until_ms;	/* say so long that a write was slow */
 
 bool
 disk_health_is_low(void)
@@ -185,10 +186,11 @@ has_said(uint64 member, uint8 flag)
 
 /*
  * Tell a leader whether a majority could do without a disk that is nearly
- * full.  *successor: the voter with space and the most of our log.
+ * full.  *successor: the voter with space and the most of our log, among those
+ * that have not said one of the unwanted flags.
  */
 static bool
-majority_has_room(const struct raft *node, uint64 now_ms, uint64 silent_ms,
+majority_has_room(const struct raft *node, uint64 now_ms, uint64 silent_ms, uint8 unwanted,
 				  raft_id *successor)
 {
 	const Membership *membership = configuration_current();
@@ -214,7 +216,7 @@ majority_has_room(const struct raft *node, uint64 now_ms, uint64 silent_ms,
 				 now_ms - Min(now_ms, peer.last_contact_ms) <= silent_ms)
 		{
 			n_roomy++;
-			if (*successor == 0 || peer.match_index > best)
+			if (!has_said(member->id, unwanted) && (*successor == 0 || peer.match_index > best))
 			{
 				*successor = member->id;
 				best = peer.match_index;
@@ -265,7 +267,7 @@ lead(const struct raft *node, uint64 now_ms, uint64 election_timeout_ms)
 	raft_id		successor;
 
 	closing = !majority_has_room(node, now_ms,
-								 SILENT_TIMEOUTS * election_timeout_ms, &successor);
+								 SILENT_TIMEOUTS * election_timeout_ms, 0, &successor);
 	if (!low)
 		return 0;
 	if (successor == 0)
@@ -304,7 +306,8 @@ disk_health_tend(const struct raft *node, const struct raft_update *update, uint
 	}
 	if (update->state != RAFT_LEADER)
 		closing = false;
-	this_node.origin.flags = (low ? MESSAGE_DISK_LOW : 0) | (closing ? MESSAGE_DISK_CLOSED : 0);
+	this_node.origin.flags = (low ? MESSAGE_DISK_LOW : 0) | (closing ? MESSAGE_DISK_CLOSED : 0) |
+		(now_ms < slow_until_ms ? MESSAGE_DISK_SLOW : 0);
 	publish_verdict(low ? SPACE_LOW : is_closed(update) ? SPACE_CLOSED : SPACE_ENOUGH);
 	return successor;
 }
@@ -314,21 +317,29 @@ disk_health_tend(const struct raft *node, const struct raft_update *update, uint
  * ------------------------------------------------------------------------
  */
 
-bool
-disk_health_is_slow(uint64 write_ms, uint64 now_ms, uint64 election_timeout_ms, bool leads)
+raft_id
+disk_health_note_write(const struct raft *node, uint64 write_ms, uint64 now_ms,
+					   uint64 election_timeout_ms, bool leads)
 {
-	static int	n_slow_writes;	/* in a row */
+	static int	n_slow_writes;	/* in a row, up to SLOW_DISK_WRITES */
 	static uint64 pause_until_ms;
+	raft_id		successor;
 
 	if (write_ms * 2 <= election_timeout_ms)
 	{
 		n_slow_writes = 0;
-		return false;
+		return 0;
 	}
-	if (++n_slow_writes < SLOW_DISK_WRITES || !leads || now_ms < pause_until_ms)
-		return false;
 
-	n_slow_writes = 0;
-	pause_until_ms = now_ms + PAUSE_TIMEOUTS * election_timeout_ms;
-	return true;
+	/* A slow disk has fast writes too, which end with another process's flush. */
+	slow_until_ms = now_ms + PAUSE_TIMEOUTS * election_timeout_ms;
+	n_slow_writes = Min(n_slow_writes + 1, SLOW_DISK_WRITES);
+	if (n_slow_writes < SLOW_DISK_WRITES || !leads || now_ms < pause_until_ms)
+		return 0;
+
+	(void) majority_has_room(node, now_ms, SILENT_TIMEOUTS * election_timeout_ms,
+							 MESSAGE_DISK_SLOW, &successor);
+	if (successor != 0)
+		pause_until_ms = now_ms + PAUSE_TIMEOUTS * election_timeout_ms;
+	return successor;
 }

@@ -40,15 +40,15 @@ extern bool disk_health_is_low(void);
 /*
  * With a slow disk on the leader, every write needs more of the others, and they
  * do not notice it as they do a dead one (etcd#7617).  It hands over after
- * several writes in a row that took longer than half an election timeout; and
- * then not again for a while, in case all disks are like that.
+ * several writes in a row that took longer than half an election timeout, but
+ * only to a voter whose disk is faster, or the leadership would go in circles.
  *
- * A write to the log took so long; times in milliseconds.  Returns whether the
- * leader, if that is what this node is, should hand over.
+ * A write to the log took so long; times in milliseconds.  Returns the voter to
+ * which the leader, if that is what this node is, should hand over, or 0.
  */
 #define SLOW_DISK_WRITES	3
 
-extern bool disk_health_is_slow(uint64 write_ms, uint64 now_ms, uint64 election_timeout_ms,
-								bool leads);
+extern raft_id disk_health_note_write(const struct raft *node, uint64 write_ms, uint64 now_ms,
+									  uint64 election_timeout_ms, bool leads);
 
 #endif							/* STORE_DISK_HEALTH_H */

@@ -56,6 +56,7 @@ typedef enum MessageKind
 #define MESSAGE_DISK_CLOSED 2	/* as the leader: no member may write */
 #define MESSAGE_AWAITED		4	/* sessions of the sender wait for what is new */
 #define MESSAGE_PREPARING	8	/* it is preparing a large deletion; see log_padding.h */
+#define MESSAGE_DISK_SLOW	16	/* a recent write to its log was slow */
 
 /*
  * Whose words these are: of which cluster, of which incarnation of the sender,

@@ -624,10 +624,13 @@ publish_progress(void)
 static void
 watch_disk(void)
 {
-	if (!disk_health_is_slow(ready_write_ms(), worker.now_ms, worker.options.election_timeout_ms,
-							 worker.update.state == RAFT_LEADER))
+	raft_id		successor = disk_health_note_write(&worker.node, ready_write_ms(), worker.now_ms,
+												   worker.options.election_timeout_ms,
+												   worker.update.state == RAFT_LEADER);
+
+	if (successor == 0)
 		return;
-	new_event(RAFT_TRANSFER_REQUESTED)->u.peer.peer = 0;
+	new_event(RAFT_TRANSFER_REQUESTED)->u.peer.peer = successor;
 	if (step(NULL) == RAFT_OK)
 		ereport(LOG,
 				(errmsg("handing leadership over, because this node's disk is slow"),
