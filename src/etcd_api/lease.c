@@ -321,7 +321,9 @@ etcd_lease_list(EtcdCall *call, StringInfo buf)
 {
 	int			level;
 
+	/* The statement's own snapshot precedes the barrier. */
 	(void) api_barrier();
+	PushActiveSnapshot(GetLatestSnapshot());
 	level = api_open_queries();
 	if (SPI_execute("SELECT id FROM store.leases WHERE ttl OPERATOR(pg_catalog.>) 0 ORDER BY id",
 					true, 0) != SPI_OK_SELECT)
@@ -336,5 +338,6 @@ etcd_lease_list(EtcdCall *call, StringInfo buf)
 		response_end(buf, start);
 	}
 	api_close_queries(level);
+	PopActiveSnapshot();
 	return NULL;
 }

@@ -126,6 +126,13 @@ SQL
 ok($leader->poll_query_until('postgres', 'SELECT count(*) = 303 FROM store.leases'),
 	'expire, and leave the others');
 
+# The grant follows the statement's snapshot, as if this member had lagged.
+like($leader->safe_psql('postgres', <<'SQL'), qr/^1 [|] t$/x,
+SELECT etcd('Lease/LeaseGrant', ARRAY[pb(1, 60) || pb(2, 987654321)]),
+	position(pb(1, 987654321) IN store_internal.etcd_call('Lease/LeaseLeases', '')) > 0
+SQL
+	'the list of leases has every acknowledged grant');
+
 # The leader is elected again, and its apply worker never sees it as a follower.
 sub transfer
 {
