@@ -18,6 +18,7 @@
 
 #include "etcd/connection.h"
 #include "etcd/loop.h"
+#include "etcd/postponed.h"
 #include "etcd/service.h"
 #include "etcd/token_use.h"
 #include "etcd/watcher.h"
@@ -49,6 +50,7 @@ struct LockWait
 	int64_t		revision;		/* its key was created then; an observer has told it; or 0 */
 	bool		has_made_key;
 	Query	   *query;
+	QueryDone	done;			/* gets its answer */
 	bool		is_due;			/* to look who has the lock */
 	bool		is_watching;
 	Watcher		watcher;
@@ -230,11 +232,35 @@ free_wait(LockWait *wait)
 	free(wait);
 }
 
+static void on_result(void *context, PGresult *result);
+
+static void
+ask_postponed(Call *call, const char *method, const void *request, size_t length)
+{
+	LockWait   *wait = call->lock;
+
+	wait->query = service_query(SHARES_COMMIT, wait->role, method, request, length, on_result,
+								wait);
+}
+
+/* A write to the wait's key has to follow a large deletion that covers it. */
+static void
+on_result(void *context, PGresult *result)
+{
+	LockWait   *wait = context;
+
+	if (wait->call != NULL && postponed_add(wait->call, result, ask_postponed))
+		wait->query = NULL;
+	else
+		wait->done(wait, result);
+}
+
 static void
 ask(LockWait *wait, Sharing sharing, const char *method, Buffer *request, QueryDone done)
 {
+	wait->done = done;
 	wait->query = service_query(sharing, wait->role, method, request->data, request->length,
-								done, wait);
+								on_result, wait);
 	buffer_free(request);
 }
 

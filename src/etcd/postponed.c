@@ -25,6 +25,7 @@ typedef struct Postponed
 	Call	   *call;			/* NULL: it has ended */
 	PGresult   *result;
 	uint64_t	index;
+	PostponedAsk ask;
 } Postponed;
 
 /* In the order in which they came, and are asked again. */
@@ -32,20 +33,26 @@ static Postponed *first;
 static Postponed **end = &first;
 static Query *query;
 
-void
-postponed_add(Call *call, PGresult *result)
+bool
+postponed_add(Call *call, PGresult *result, PostponedAsk ask)
 {
-	const uint8_t *bytes = (const uint8_t *) PQgetvalue(result, 0, 0);
-	Postponed  *postponed = allocate(sizeof(Postponed));
+	const uint8_t *bytes;
+	Postponed  *postponed;
 
+	if (service_status(result) != ETCD_MARKER_LATER)
+		return false;
+	bytes = (const uint8_t *) PQgetvalue(result, 0, 0);
+	postponed = allocate(sizeof(Postponed));
 	for (int i = 1; i < ETCD_LATER_HEAD; i++)
 		postponed->index = postponed->index << 8 | bytes[i];
 	postponed->call = call;
 	postponed->result = result;
+	postponed->ask = ask;
 	call->postponed = postponed;
 	call->query = NULL;
 	*end = postponed;
 	end = &postponed->next;
+	return true;
 }
 
 void
@@ -57,15 +64,13 @@ postponed_forget(Call *call)
 }
 
 static void
-ask_again(Call *call, const PGresult *result)
+ask_again(Call *call, const Postponed *postponed)
 {
-	const char *method = PQgetvalue(result, 0, 0) + ETCD_LATER_HEAD;
-	size_t		head = ETCD_LATER_HEAD + strlen(method) + 1;
-	bool		is_outcome = strcmp(method, ETCD_OUTCOME_METHOD) == 0;
+	const char *bytes = PQgetvalue(postponed->result, 0, 0);
+	size_t		head = ETCD_LATER_HEAD + strlen(bytes + ETCD_LATER_HEAD) + 1;
 
-	service_ask_in(is_outcome ? SHARES_SNAPSHOT : SHARES_COMMIT, call,
-				   is_outcome ? NULL : call->role, method, PQgetvalue(result, 0, 0) + head,
-				   (size_t) PQgetlength(result, 0, 0) - head, call->done);
+	postponed->ask(call, bytes + ETCD_LATER_HEAD, bytes + head,
+				   (size_t) PQgetlength(postponed->result, 0, 0) - head);
 }
 
 /* Go on with a call, or end it, if it need not wait any longer.  Returns whether it is gone. */
@@ -84,7 +89,7 @@ tend(Postponed *postponed, uint64_t applied, bool is_live)
 	if (call->is_ended)
 		return true;
 	if (applied >= postponed->index)
-		ask_again(call, postponed->result);
+		ask_again(call, postponed);
 	else
 		call_end(call, ETCD_UNAVAILABLE, ERROR_TIMED_OUT);
 	return true;

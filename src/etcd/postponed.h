@@ -12,8 +12,11 @@
 
 extern void postponed_init(void);
 
-/* Keep a call whose result has ETCD_MARKER_LATER, and ask again later.  Takes the result. */
-extern void postponed_add(Call *call, PGresult *result);
+/* Asks what the member has put off. */
+typedef void (*PostponedAsk) (Call *call, const char *method, const void *request, size_t length);
+
+/* If a result has ETCD_MARKER_LATER, take it, and keep the call until it is time to ask. */
+extern bool postponed_add(Call *call, PGresult *result, PostponedAsk ask);
 
 /* Forget a call, if it is kept. */
 extern void postponed_forget(Call *call);

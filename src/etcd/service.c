@@ -40,9 +40,8 @@ static SessionPool *pool;
 
 /* -------------------------------------------------------------- the member */
 
-/* Return the status that the member gave to the call, or -1 if there is none. */
-static int
-status_of(const PGresult *result)
+int
+service_status(const PGresult *result)
 {
 	return PQntuples(result) != 1 || PQgetlength(result, 0, 0) < 1 ? -1 :
 		(uint8_t) PQgetvalue(result, 0, 0)[0];
@@ -53,7 +52,7 @@ const uint8_t *
 service_answer(const PGresult *result, size_t *length)
 {
 	*length = 0;
-	if (status_of(result) != ETCD_OK)
+	if (service_status(result) != ETCD_OK)
 		return NULL;
 	*length = (size_t) PQgetlength(result, 0, 0) - 1;
 	return (const uint8_t *) PQgetvalue(result, 0, 0) + 1;
@@ -107,7 +106,7 @@ service_error(const PGresult *result, const char **text)
 	const char *message = PQresultErrorField(result, PG_DIAG_MESSAGE_PRIMARY);
 	int			i = 0;
 
-	if (status_of(result) == ETCD_MARKER_ERROR && PQgetlength(result, 0, 0) > SQLSTATE_LENGTH)
+	if (service_status(result) == ETCD_MARKER_ERROR && PQgetlength(result, 0, 0) > SQLSTATE_LENGTH)
 	{
 		state = PQgetvalue(result, 0, 0) + 1;
 		message = state + SQLSTATE_LENGTH;
@@ -183,19 +182,19 @@ service_read_error(Query *query, const PGresult *result, EtcdCode *status)
 		service_read_revision(result);
 		return NULL;
 	}
-	if (status_of(result) == ETCD_MARKER_PART)
+	if (service_status(result) == ETCD_MARKER_PART)
 	{
 		query_forget(query);
 		*status = ETCD_RESOURCE_EXHAUSTED;
 		return ERROR_TOO_LARGE;
 	}
-	if (status_of(result) < 0 || status_of(result) >= ETCD_CODE_COUNT)
+	if (service_status(result) < 0 || service_status(result) >= ETCD_CODE_COUNT)
 	{
 		*status = service_error(result, &text);
 		return text;
 	}
 	/* libpq ends values with a NUL */
-	*status = (EtcdCode) status_of(result);
+	*status = (EtcdCode) service_status(result);
 	return PQgetvalue(result, 0, 0) + 1;
 }
 
@@ -229,7 +228,7 @@ on_answer(void *context, PGresult *result)
 	size_t		head = 1;
 	size_t		rest = result_rest(result);
 
-	if (status_of(result) == ETCD_MARKER_PART)
+	if (service_status(result) == ETCD_MARKER_PART)
 	{
 		head = ETCD_PART_HEAD;
 		accept_client(call);
@@ -248,14 +247,25 @@ on_answer(void *context, PGresult *result)
 	call_end(call, ETCD_OK, NULL);
 }
 
+static void on_result(void *context, PGresult *result);
+
+/* The call was admitted before, and its deletion may have happened, so it is not refused now. */
+static void
+ask_postponed(Call *call, const char *method, const void *request, size_t length)
+{
+	bool		is_outcome = strcmp(method, ETCD_OUTCOME_METHOD) == 0;
+
+	call->query = session_call(pool, is_outcome ? SHARES_SNAPSHOT : SHARES_COMMIT,
+							   is_outcome ? NULL : call->role, method, request, length,
+							   call->deadline, on_result, call);
+}
+
 static void
 on_result(void *context, PGresult *result)
 {
 	Call	   *call = context;
 
-	if (status_of(result) == ETCD_MARKER_LATER)
-		postponed_add(call, result);
-	else
+	if (!postponed_add(call, result, ask_postponed))
 		call->done(call, result);
 }
 

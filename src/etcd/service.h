@@ -58,6 +58,9 @@ extern Query *service_query(Sharing sharing, const char *role, const char *metho
 							const void *request, size_t length, QueryDone done, void *context);
 extern const char *service_read_error(Query *query, const PGresult *result, EtcdCode *status);
 
+/* Return the status or marker that the member gave to a call, or -1 if there is none. */
+extern int	service_status(const PGresult *result);
+
 /* Return the message that the member answered; NULL if it is an error. */
 extern const uint8_t *service_answer(const PGresult *result, size_t *length);
 

@@ -128,7 +128,7 @@ is(sql("SELECT count(*) FROM store_internal.etcd_changes($revision - 1, NULL, NU
 	2, 'which the feed of the other watchers does not carry');
 
 # A lease, and a transaction
-$cluster->request($leader, 'lease/grant', { ID => $_, TTL => 600 }) for 7, 8;
+$cluster->request($leader, 'lease/grant', { ID => $_, TTL => 600 }) for 7 .. 9;
 fill('lease', 7);
 ($holder, $deletion) = begin_held('lease/revoke', { ID => 7 });
 $first = put('/lease/other')->{header}{revision};
@@ -148,13 +148,16 @@ my $txn = { compare => [ { key => b64('/guard'), target => 'VERSION', version =>
 	failure => [ { request_delete_range => { key => b64('/green/3') } } ] };
 ($holder, $deletion) = begin_held('kv/txn', $txn);
 $first = put('/green/2')->{header}{revision};
-@waiting = begin('lease/revoke', { ID => 8 });
-await_sql("SELECT applied_index > $first FROM store.status");
+@waiting = (begin('lease/revoke', { ID => 8 }),
+	begin('lock/lock', { name => b64('/txn/door'), lease => 9 }));
+await_sql("SELECT applied_index >= $first + 2 FROM store.status");
 $holder->quit;
 $response = finish($deletion);
 is($response->{responses}[0]{response_delete_range}{deleted}, $KEYS, 'a transaction deletes');
 cmp_ok(finish($waiting[0])->{header}{revision}, '>', $response->{header}{revision},
 	'before the key that it compared goes');
+is(finish($waiting[1])->{key}, b64('/txn/door/9'), 'a lock below its prefix is taken afterwards');
+$cluster->request($leader, 'lease/revoke', { ID => 9 });
 fill('txn');
 $first = put('/green/3')->{header}{revision};
 ok(!finish(begin('kv/txn', $txn))->{succeeded}, 'one whose comparison fails');
