@@ -53,12 +53,16 @@ may_use_lease(const EtcdClient *client, KeyUse use, int64 id)
 	Snapshot	snapshot;
 	AppliedPosition position;
 	KeyStore   *store;
+	KeyRange	span;
 
 	if (id == 0 || client_may(client, use, &everything))
 		return true;
 	snapshot = RegisterSnapshot(GetLatestSnapshot());
 	store = etcd_open_reader(snapshot, &position);
-	key_store_scan_lease(store, id, judge_key_of_lease, &judge);
+
+	/* Each put with a lease comes here, and a tenant's keys all lie within its prefix. */
+	if (key_store_span_lease(store, id, &span) && !client_may(client, use, &span))
+		key_store_scan_lease(store, id, judge_key_of_lease, &judge);
 	key_store_close(store);
 	UnregisterSnapshot(snapshot);
 	return judge.may;

@@ -83,6 +83,7 @@ typedef struct ChangesRequest
 	int32		ordinal;		/* events of revision after + 1 to skip */
 	int32		next_ordinal;	/* the same for the next call */
 	long		timeout_ms;
+	int64		newest;			/* revision that the active snapshot sees */
 	int64		floor;			/* what was before a change up to here is hidden */
 } ChangesRequest;
 
@@ -124,7 +125,8 @@ static const char changes_query[] =
 	" AND ($3 IS NULL OR e.key OPERATOR(pg_catalog.<) $3)"
 	" ORDER BY e.revision USING OPERATOR(pg_catalog.<), e.ordinal USING OPERATOR(pg_catalog.<)";
 
-static const char following_events[] = "(e.revision, e.ordinal) OPERATOR(pg_catalog.>=) ($1, $4)";
+static const char following_events[] = "(e.revision, e.ordinal) OPERATOR(pg_catalog.>=) ($1, $4)"
+	" AND e.revision OPERATOR(pg_catalog.<=) $6";
 static const char chosen_events[] = "e.revision OPERATOR(pg_catalog.=) ANY ($5)";
 
 enum
@@ -207,7 +209,7 @@ return_change(ReturnSetInfo *result, int64 floor, const Datum *row, const bool *
  * which a query that might read all of them begins.
  */
 static int
-find_segment(int64 after)
+find_segment(int64 after, int64 newest)
 {
 	int			found = 0;
 	int			n_found = 0;
@@ -216,8 +218,8 @@ find_segment(int64 after)
 	{
 		TableReader reader;
 
-		table_reader_open_at(&reader, segment_oid("key_events", i), GetActiveSnapshot(),
-							 (uint64) after + 1);
+		table_reader_open_between(&reader, segment_oid("key_events", i), GetActiveSnapshot(),
+								  after, newest);
 		if (table_reader_next(&reader, ForwardScanDirection))
 		{
 			found = i;
@@ -233,7 +235,7 @@ prepare_query(int segment, bool is_chosen)
 {
 	static SPIPlanPtr plans[HISTORY_SEGMENTS + 1][2];
 	SPIPlanPtr *plan = &plans[segment][is_chosen];
-	Oid			types[] = {INT8OID, BYTEAOID, BYTEAOID, INT4OID, INT8ARRAYOID};
+	Oid			types[] = {INT8OID, BYTEAOID, BYTEAOID, INT4OID, INT8ARRAYOID, INT8OID};
 	const char *table = segment == HISTORY_SEGMENTS ? "store.key_events" :
 		psprintf("store.key_events_%d", segment);
 
@@ -273,20 +275,20 @@ return_changes(ChangesRequest *request, int64 after, int64 upto, ArrayType *chos
 {
 	Datum		args[] = {
 		Int64GetDatum(after + 1), request->key, request->end, Int32GetDatum(request->ordinal),
-		PointerGetDatum(chosen)
+		PointerGetDatum(chosen), Int64GetDatum(upto)
 	};
 	char		nulls[] = {
-		' ', request->has_key ? ' ' : 'n', request->has_end ? ' ' : 'n', ' ', chosen ? ' ' : 'n'
+		' ', request->has_key ? ' ' : 'n', request->has_end ? ' ' : 'n', ' ', chosen ? ' ' : 'n',
+		' '
 	};
 	MemoryContext row_context = AllocSetContextCreate(CurrentMemoryContext, "store etcd change",
 													  ALLOCSET_DEFAULT_SIZES);
 	int64		size = 0;
 	bool		is_complete = true;
-	bool		at_end = false;
 	Portal		portal;
 
-	portal = SPI_cursor_open(NULL, prepare_query(find_segment(after), chosen != NULL), args, nulls,
-							 true);
+	portal = SPI_cursor_open(NULL, prepare_query(find_segment(after, request->newest),
+												 chosen != NULL), args, nulls, true);
 	do
 	{
 		SPI_cursor_fetch(portal, true, FETCH_ROWS);
@@ -297,9 +299,8 @@ return_changes(ChangesRequest *request, int64 after, int64 upto, ArrayType *chos
 			MemoryContext caller;
 
 			heap_deform_tuple(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, row, isnull);
-			at_end = DatumGetInt64(row[CHANGE_REVISION]) > upto;
-			is_complete = at_end || !ends_before(request, row, size, last);
-			if (at_end || !is_complete)
+			is_complete = !ends_before(request, row, size, last);
+			if (!is_complete)
 				break;
 			*last = DatumGetInt64(row[CHANGE_REVISION]);
 			caller = MemoryContextSwitchTo(row_context);
@@ -308,7 +309,7 @@ return_changes(ChangesRequest *request, int64 after, int64 upto, ArrayType *chos
 			MemoryContextReset(row_context);
 		}
 		SPI_freetuptable(SPI_tuptable);
-	} while (SPI_processed == FETCH_ROWS && is_complete && !at_end);
+	} while (SPI_processed == FETCH_ROWS && is_complete);
 	SPI_cursor_close(portal);
 	return is_complete;
 }
@@ -543,10 +544,11 @@ read_changes(ChangesRequest *request, ReturnSetInfo *result)
 	PushActiveSnapshot(GetLatestSnapshot());
 	position = state_machine_position(GetActiveSnapshot());
 	last = find_start(request, &position, result);
+	request->newest = (int64) position.key_revision;
 	request->floor = request->is_feed ? 0 : (int64) position.key_floor;
-	if ((int64) position.key_revision > last)
+	if (request->newest > last)
 		last = (request->is_feed && request->in_parts ? return_feed : return_history)
-			(request, last, (int64) position.key_revision, result);
+			(request, last, request->newest, result);
 	PopActiveSnapshot();
 	statement_leave(&scope);
 	return last;

@@ -69,13 +69,15 @@ key_range_conditions(const KeyRange *range, ScanKeyData *conditions)
 }
 
 static KeyHistory *
-open_cursors(Snapshot snapshot, const KeyRange *range, int64 revision, bool want_entries)
+open_cursors(Snapshot snapshot, const KeyRange *range, int64 revision, int64 upto,
+			 bool want_entries)
 {
 	KeyHistory *history = palloc0(sizeof(KeyHistory));
-	ScanKeyData conditions[3];
+	ScanKeyData conditions[4];
 	int			n = key_range_conditions(range, conditions);
 
 	ScanKeyInit(&conditions[n++], 2, BTGreaterStrategyNumber, F_INT8GT, Int64GetDatum(revision));
+	ScanKeyInit(&conditions[n++], 2, BTLessEqualStrategyNumber, F_INT8LE, Int64GetDatum(upto));
 	history->revision = revision;
 	for (int i = 0; i < HISTORY_SEGMENTS; i++)
 	{
@@ -83,7 +85,8 @@ open_cursors(Snapshot snapshot, const KeyRange *range, int64 revision, bool want
 		Relation	table;
 
 		/* Most segments end before the revision. */
-		table_reader_open_at(&cursor->reader, segment_oid("key_events", i), snapshot, revision + 1);
+		table_reader_open_between(&cursor->reader, segment_oid("key_events", i), snapshot,
+								  revision, upto);
 		if (!table_reader_next(&cursor->reader, ForwardScanDirection))
 		{
 			table_reader_close(&cursor->reader);
@@ -103,9 +106,9 @@ open_cursors(Snapshot snapshot, const KeyRange *range, int64 revision, bool want
 }
 
 KeyHistory *
-key_history_open(Snapshot snapshot, const KeyRange *range, int64 revision)
+key_history_open(Snapshot snapshot, const KeyRange *range, int64 revision, int64 current)
 {
-	KeyHistory *history = open_cursors(snapshot, range, revision, false);
+	KeyHistory *history = open_cursors(snapshot, range, revision, current, false);
 	uint64		gone = pg_atomic_read_u64(&progress->history_gone);
 
 	/* TRUNCATE ignores snapshots; see event_history.c. */
@@ -215,7 +218,7 @@ has_few_events(KeyHistory *history)
 
 /* Collect the revisions of the range's index entries, and return how many; -1: too many. */
 static int
-collect_revisions(KeyHistory *history, int64 upto, int64 *revisions)
+collect_revisions(KeyHistory *history, int64 *revisions)
 {
 	int			n = 0;
 
@@ -229,9 +232,8 @@ collect_revisions(KeyHistory *history, int64 upto, int64 *revisions)
 			CHECK_FOR_INTERRUPTS();
 			if (n == MANY_EVENTS)
 				return -1;
-			revisions[n] = DatumGetInt64(index_getattr(scan->xs_itup, 2, scan->xs_itupdesc,
-													   &isnull));
-			n += revisions[n] <= upto;
+			revisions[n++] = DatumGetInt64(index_getattr(scan->xs_itup, 2, scan->xs_itupdesc,
+														 &isnull));
 		}
 	}
 	return n;
@@ -247,13 +249,13 @@ int
 key_history_revisions(Snapshot snapshot, const KeyRange *range, int64 after, int64 upto,
 					  int64 **revisions)
 {
-	KeyHistory *history = open_cursors(snapshot, range, after, true);
+	KeyHistory *history = open_cursors(snapshot, range, after, upto, true);
 	int			n = -1;
 
 	if (!has_few_events(history))
 	{
 		*revisions = palloc(MANY_EVENTS * sizeof(int64));
-		n = collect_revisions(history, upto, *revisions);
+		n = collect_revisions(history, *revisions);
 	}
 	key_history_close(history);
 	if (n <= 0)

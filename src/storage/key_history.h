@@ -23,8 +23,12 @@ typedef struct KeyHistory KeyHistory;
 /* Make up to two conditions on an index that begins with the key; returns how many. */
 extern int	key_range_conditions(const KeyRange *range, ScanKeyData *conditions);
 
-/* Open a cursor.  ERROR if the history was truncated after the snapshot was taken. */
-extern KeyHistory *key_history_open(Snapshot snapshot, const KeyRange *range, int64 revision);
+/*
+ * Open a cursor; "current" is the newest revision that the snapshot sees.  ERROR if the history
+ * was truncated after the snapshot was taken.
+ */
+extern KeyHistory *key_history_open(Snapshot snapshot, const KeyRange *range, int64 revision,
+									int64 current);
 extern void key_history_close(KeyHistory *history);
 
 /*

@@ -43,6 +43,9 @@
 /* A historical scan consults the history for this many current keys at a time. */
 #define WINDOW_KEYS		512
 
+/* An estimate reads one row in so many. */
+#define SAMPLE_STEP		61
+
 /* Smaller counts are not worth remembering. */
 #define REMEMBERED_KEYS	100
 
@@ -316,7 +319,7 @@ open_history(KeyStore *store, const KeyRange *range, int64 revision)
 {
 	if (store->writer != NULL)
 		history_flush(HISTORY_OF_KEYS);
-	return key_history_open(store->snapshot, range, revision);
+	return key_history_open(store->snapshot, range, revision, store->revision);
 }
 
 /* Shorten a range to its first WINDOW_KEYS index entries; false if it has fewer. */
@@ -576,20 +579,64 @@ key_store_scan_lease(KeyStore *store, int64 id, KeyVisitor visit, void *arg)
 	index_close(index, AccessShareLock);
 }
 
-int64
+/* Get a copy of the first key of a lease in a direction. */
+static bool
+find_lease_end(KeyStore *store, int64 id, ScanDirection direction, Bytes *key)
+{
+	TupleTableSlot *slot = table_slot_create(store->keys, NULL);
+	IndexScanDesc scan = begin_lease_scan(store, id);
+	Relation	index = scan->indexRelation;
+	bool		found = index_getnext_slot(scan, direction, slot);
+	bool		isnull;
+
+	if (found)
+		*key = bytes_copy(bytes_from_datum(slot_getattr(slot, KEYS_KEY + 1, &isnull)),
+						  CurrentMemoryContext);
+	index_endscan(scan);
+	index_close(index, AccessShareLock);
+	ExecDropSingleTupleTableSlot(slot);
+	return found;
+}
+
+bool
+key_store_span_lease(KeyStore *store, int64 id, KeyRange *span)
+{
+	if (!find_lease_end(store, id, ForwardScanDirection, &span->key) ||
+		!find_lease_end(store, id, BackwardScanDirection, &span->end))
+		return false;
+	span->end = key_successor(span->end, CurrentMemoryContext);
+	return true;
+}
+
+KeyUsage
 key_store_estimate(KeyStore *store, const KeyRange *range, int64 lease)
 {
+	TupleTableSlot *slot = table_slot_create(store->keys, NULL);
 	IndexScanDesc scan = range != NULL ? begin_range_scan(store, range, false) :
 		begin_lease_scan(store, lease);
 	Relation	index = scan->indexRelation;
-	int64		count = 0;
+	KeyUsage	usage = {0};
+	int64		key_bytes = 0;	/* of the last sample */
 
-	for (; index_getnext_tid(scan, ForwardScanDirection) != NULL; count++)
+	for (; index_getnext_tid(scan, ForwardScanDirection) != NULL; usage.keys++)
+	{
 		CHECK_FOR_INTERRUPTS();
+		if ((usage.keys < SAMPLE_STEP || usage.keys % SAMPLE_STEP == 0) &&
+			index_fetch_heap(scan, slot))
+		{
+			KeyValue	kv;
+
+			slot_getsomeattrs(slot, KEYS_STORED);
+			read_row(slot->tts_values, false, &kv);
+			key_bytes = key_usage(&kv).bytes;
+		}
+		usage.bytes += key_bytes;
+	}
 	index_endscan(scan);
 	if (range == NULL)
 		index_close(index, AccessShareLock);
-	return count;
+	ExecDropSingleTupleTableSlot(slot);
+	return usage;
 }
 
 /* ------------------------------------------------------------------------

@@ -76,8 +76,11 @@ extern void key_store_set_floor(KeyStore *store, int64 floor);
 /* Count the keys in a range as of a revision, or 0 for now. */
 extern int64 key_store_count(KeyStore *store, const KeyRange *range, int64 revision);
 
-/* Count the index entries of a range, or else of a lease.  That is fast, and includes dead rows. */
-extern int64 key_store_estimate(KeyStore *store, const KeyRange *range, int64 lease);
+/*
+ * Estimate the usage of a range, or else of a lease, from its index entries and a few of their
+ * rows.  That is fast, and counts dead rows as keys.
+ */
+extern KeyUsage key_store_estimate(KeyStore *store, const KeyRange *range, int64 lease);
 
 /*
  * Call visit() for each key of a range in order, until it returns false; as of a
@@ -99,6 +102,9 @@ extern int64 key_store_newest_change(KeyStore *store, int64 after, int64 upto);
  * keys are about to go; -1: there is none.
  */
 extern int64 key_store_lease_ttl(KeyStore *store, int64 id);
+
+/* Find the smallest range with all keys of a lease; false if it has none. */
+extern bool key_store_span_lease(KeyStore *store, int64 id, KeyRange *span);
 
 /* Call visit() for each key of a lease, in order. */
 extern void key_store_scan_lease(KeyStore *store, int64 id, KeyVisitor visit, void *arg);

@@ -136,21 +136,22 @@ find_scope(uint64 method, Bytes request, Scope *scope)
 		etcd_decode_numbers(request, &scope->lease, 1) == NULL && scope->lease != 0;
 }
 
-static bool
-add_to_sample(void *arg, const KeyValue *kv)
+static int64
+cost_of(KeyUsage usage)
 {
-	KeyUsage   *sample = arg;
+	return usage.keys * KEY_CHANGE_BYTES + usage.bytes;
+}
 
-	sample->keys++;
-	sample->bytes += KEY_CHANGE_BYTES + key_usage(kv).bytes;
-	return sample->bytes < LARGE_BYTES;
+static bool
+add_until_large(void *cost, const KeyValue *kv)
+{
+	return (*(int64 *) cost += cost_of(key_usage(kv))) < LARGE_BYTES;
 }
 
 bool
 large_deletion_wrap(KeyStore *keys, KeyMethod method, Bytes *request)
 {
-	KeyUsage	sample = {0};
-	int64		n_keys = 0;
+	int64		cost = 0;
 	Scope		scope;
 	ListCell   *lc;
 	StringInfoData buf;
@@ -162,20 +163,19 @@ large_deletion_wrap(KeyStore *keys, KeyMethod method, Bytes *request)
 	if (method == KEY_TXN)
 		scope.deleted = key_txn_deleted_ranges(keys, &scope.txn);
 	if (scope.lease != 0)
-		key_store_scan_lease(keys, scope.lease, add_to_sample, &sample);
+		key_store_scan_lease(keys, scope.lease, add_until_large, &cost);
 	foreach(lc, scope.deleted)
-		key_store_scan(keys, lfirst(lc), 0, false, add_to_sample, &sample);
-	if (sample.bytes < LARGE_BYTES)
+		key_store_scan(keys, lfirst(lc), 0, false, add_until_large, &cost);
+	if (cost < LARGE_BYTES)
 		return false;
 
-	if (scope.lease != 0)
-		n_keys = key_store_estimate(keys, NULL, scope.lease);
+	cost = scope.lease != 0 ? cost_of(key_store_estimate(keys, NULL, scope.lease)) : 0;
 	foreach(lc, scope.deleted)
-		n_keys += key_store_estimate(keys, lfirst(lc), 0);
+		cost += cost_of(key_store_estimate(keys, lfirst(lc), 0));
 	initStringInfo(&buf);
 	response_number(&buf, PB_METHOD, method);
 	response_bytes(&buf, PB_REQUEST, *request);
-	response_number(&buf, PB_GAP, sample.bytes / sample.keys * n_keys / BYTES_PER_ENTRY);
+	response_number(&buf, PB_GAP, cost / BYTES_PER_ENTRY);
 	*request = (Bytes) {buf.data, buf.len};
 	return true;
 }

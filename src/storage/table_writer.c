@@ -636,29 +636,42 @@ table_reader_open(TableReader *reader, Oid table, Snapshot snapshot)
 }
 
 static void
-open_ordered(TableReader *reader, Oid table, Snapshot snapshot, StrategyNumber strategy,
-			 RegProcedure comparison, uint64 bound)
+open_ordered(TableReader *reader, Oid table, Snapshot snapshot, ScanKey keys, int n_keys)
 {
-	ScanKeyData key;
-
 	open_for_reading(reader, table, snapshot);
 	reader->primary_key = index_open(table_primary_key(reader->table), AccessShareLock);
 	reader->ordered = index_beginscan(reader->table, reader->primary_key, reader->snapshot,
-									  NULL, 1, 0);
-	ScanKeyInit(&key, 1, strategy, comparison, Int64GetDatum((int64) bound));
-	index_rescan(reader->ordered, &key, 1, NULL, 0);
+									  NULL, n_keys, 0);
+	index_rescan(reader->ordered, keys, n_keys, NULL, 0);
 }
 
 void
 table_reader_open_at(TableReader *reader, Oid table, Snapshot snapshot, uint64 from)
 {
-	open_ordered(reader, table, snapshot, BTGreaterEqualStrategyNumber, F_INT8GE, from);
+	ScanKeyData key;
+
+	ScanKeyInit(&key, 1, BTGreaterEqualStrategyNumber, F_INT8GE, Int64GetDatum((int64) from));
+	open_ordered(reader, table, snapshot, &key, 1);
+}
+
+void
+table_reader_open_between(TableReader *reader, Oid table, Snapshot snapshot, int64 after,
+						  int64 upto)
+{
+	ScanKeyData keys[2];
+
+	ScanKeyInit(&keys[0], 1, BTGreaterStrategyNumber, F_INT8GT, Int64GetDatum(after));
+	ScanKeyInit(&keys[1], 1, BTLessEqualStrategyNumber, F_INT8LE, Int64GetDatum(upto));
+	open_ordered(reader, table, snapshot, keys, lengthof(keys));
 }
 
 void
 table_reader_open_below(TableReader *reader, Oid table, Snapshot snapshot, uint64 limit)
 {
-	open_ordered(reader, table, snapshot, BTLessStrategyNumber, F_INT8LT, limit);
+	ScanKeyData key;
+
+	ScanKeyInit(&key, 1, BTLessStrategyNumber, F_INT8LT, Int64GetDatum((int64) limit));
+	open_ordered(reader, table, snapshot, &key, 1);
 }
 
 bool

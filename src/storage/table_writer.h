@@ -161,6 +161,13 @@ typedef struct TableReader
 extern void table_reader_open(TableReader *reader, Oid table, Snapshot snapshot);
 extern void table_reader_open_at(TableReader *reader, Oid table, Snapshot snapshot, uint64 from);
 
+/*
+ * Do so for the rows after one, up to another.  A scan of the history needs that end: beyond
+ * the current revision there can be a million invisible rows (large_deletion.h).
+ */
+extern void table_reader_open_between(TableReader *reader, Oid table, Snapshot snapshot,
+									  int64 after, int64 upto);
+
 /* Do so for the rows before that one. */
 extern void table_reader_open_below(TableReader *reader, Oid table, Snapshot snapshot,
 									uint64 limit);

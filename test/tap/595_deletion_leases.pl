@@ -102,6 +102,15 @@ $holder->quit;
 $deletion->finish;
 is_gone('large', 'and is completed later');
 
+# 40 MB behind 2,100 small keys need a larger gap than the smallest, of 2,048 entries.
+my $before = sql(<<'SQL');
+SELECT max(store.barrier()) FROM (SELECT etcd('KV/Put', array_agg(pb(1, '/mixed/' || 10000 + i)
+		|| pb(2, repeat('x', CASE WHEN i > 2100 THEN 100000 ELSE 1 END))))
+	FROM generate_series(1, 2500) AS i GROUP BY i / 50) AS filled
+SQL
+sql(q{SELECT etcd('KV/DeleteRange', ARRAY[pb(1, '/mixed/') || pb(2, '/mixed0')])});
+cmp_ok(sql('SELECT store.barrier()') - $before, '>', 4000, 'the gap follows from all keys');
+
 # A count that is too high would refuse the last lease, and only on some members.
 is(sql(<<'SQL'), 200_000, 'a lease that the deletion worker removed is not counted');
 SELECT sum(etcd('Lease/LeaseGrant', array_fill(pb(1, 3600), ARRAY[250])))
