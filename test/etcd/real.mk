@@ -16,9 +16,12 @@ etcd-compare: build/etcd_compare
 	ETCD='$(ETCD)' COMPARE_SEED='$(SEED)' COMPARE_REQUESTS='$(REQUESTS)' \
 	$(MAKE) tap PROVE_TESTS=test/etcd/compare.pl PROVE_FLAGS=--verbose
 
+# One history per minute: to refute a longer one, the validators need more than 16 GB of memory.
 etcd-robustness: build/etcd_robustness
-	ROBUSTNESS_SECONDS=$$(($(or $(MINUTES),5) * 60)) ROBUSTNESS_SEED='$(SEED)' \
-	$(MAKE) tap PROVE_TESTS=test/etcd/robustness.pl PROVE_FLAGS=--verbose
+	for i in $$(seq 0 $$(($(or $(MINUTES),5) - 1))); do \
+		ROBUSTNESS_SEED=$(if $(SEED),$$(($(SEED) + i))) \
+		$(MAKE) tap PROVE_TESTS=test/etcd/robustness.pl PROVE_FLAGS=--verbose || exit; \
+	done
 
 # Patroni, on the PATH, with the endpoint for its etcd.
 .PHONY: patroni
