@@ -223,6 +223,9 @@ static const EtcdMethod methods[] = {
 	{ETCD_OUTCOME_METHOD, decode_numbers, authorize_read_all, etcd_deletion_outcome},
 	{"Endpoint/Reauthorize", NULL, authorize_reader, etcd_reauthorize, .confirm = CONFIRM_NEVER},
 
+	/* For storectl. */
+	{"Quota/QuotaList", NULL, authorize_reader, etcd_quota_list},
+
 	/* For store.import(). */
 	{"Import/Note", NULL, authorize_all, etcd_note_import},
 };

@@ -66,6 +66,9 @@ extern EtcdExecute etcd_report;
 extern EtcdExecute etcd_metrics;
 extern EtcdExecute etcd_quota_metrics;
 
+/* quota_list.c */
+extern EtcdExecute etcd_quota_list;
+
 /* maintenance.c */
 extern EtcdExecute etcd_member_list;
 extern EtcdExecute etcd_move_leader;

@@ -94,19 +94,9 @@ is_checkpoint(Bytes key)
 bool
 mirror_reserved_by(Bytes key, KeyRange *reserved)
 {
-	char	   *end;
-	Size		length;
-
 	if (!is_checkpoint(key))
 		return false;
-	reserved->key = prefix_of(key);
-	length = reserved->key.length;
-	end = pnstrdup(reserved->key.data, length);
-	while (length > 0 && end[length - 1] == '\xFF')
-		length--;
-	if (length > 0)
-		end[length - 1] = (char) ((uint8) end[length - 1] + 1);
-	reserved->end = length > 0 ? (Bytes) {end, length} : (Bytes) {"", 1};
+	*reserved = key_range_of_prefix(prefix_of(key));
 	return true;
 }
 

@@ -59,6 +59,22 @@ key_successor(Bytes key, MemoryContext context)
 	return (Bytes) {bytes_copy(key, context).data, key.length + 1};
 }
 
+KeyRange
+key_range_of_prefix(Bytes prefix)
+{
+	const Bytes lowest = {"", 1};
+	Size		length = prefix.length;
+	char	   *end;
+
+	while (length > 0 && prefix.data[length - 1] == '\xFF')
+		length--;
+	if (length == 0)
+		return (KeyRange) {prefix.length > 0 ? prefix : lowest, lowest};
+	end = memcpy(palloc(length), prefix.data, length);
+	end[length - 1] = (char) ((uint8) end[length - 1] + 1);
+	return (KeyRange) {prefix, {end, length}};
+}
+
 bool
 key_range_is_open(const KeyRange *range)
 {

@@ -82,6 +82,9 @@ typedef struct KeyRange
 /* Return the smallest key that is greater than this one. */
 extern Bytes key_successor(Bytes key, MemoryContext context);
 
+/* Return the range of the keys with a prefix. */
+extern KeyRange key_range_of_prefix(Bytes prefix);
+
 extern bool key_range_is_open(const KeyRange *range);
 extern bool key_range_contains(const KeyRange *range, Bytes key);
 

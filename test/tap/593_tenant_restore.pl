@@ -3,10 +3,11 @@
 use strict;
 use warnings;
 
+use FindBin;
 use KeyObjects;
 use PostgreSQL::Test::Utils;
 use StoreCluster;
-use Storectl qw(storectl succeeds fails);
+use Storectl qw(capture storectl succeeds fails);
 use StorectlGuards qw(refuses answer keys_of files);
 use Test::More;
 
@@ -106,14 +107,82 @@ refuses(\&everything, [ qw(snapshot restore -y), $own, @admin ], 1, qr/with \s -
 succeeds([ qw(quota set /blue/ --max-keys 152), @admin ], 'storectl sets a quota');
 like(succeeds([ qw(quota list), @blue ], 'and lists it'), qr{^/blue/ \s+ 152 \s+ 152 \s .* full$}mx,
 	'as full');
+sql(q{REVOKE SELECT ON store.quotas FROM blue; SELECT store.set_quota('/green/')});
+is(sql(<<'SQL'), 't|f', "without the monitor grant, it learns of no other tenant's quota");
+SET ROLE blue;
+SELECT position('/blue/' IN list) > 0, position('/green/' IN list) > 0
+FROM store_internal.etcd_call('Quota/QuotaList', '') AS list
+SQL
 refuses(\&everything, [ @restore, $own, '-y' ], 1, qr/exceed \s the \s quota/x,
 	'a restore that does not fit');
-succeeds([ qw(quota set /blue/ --max-keys 153), @admin ], 'with just enough space');
+sql(q{SELECT store.set_quota('/blue/', 153), store.set_quota('/blue/configmaps/', NULL, '50')});
+refuses(\&everything, [ @restore, $own, '-y' ], 1, qr{quota \s of \s /blue/configmaps/}x,
+	'or exceeds a nested quota');
+sql(q{SELECT store.remove_quota('/blue/configmaps/')});
 like(answer([ @restore, $own ], 'y', sub { sql(q{SELECT put('/blue/many/1', 'x')}) }),
 	qr/1 \s keys \s were \s changed .* Stop/sx, 'a concurrent write is reported');
 succeeds([ @restore, $own, '-y' ], 'the repeated command');
 is(blue(), $original, 'finishes the job');
 succeeds([ qw(quota remove /blue/), @admin ], 'the quota is removed');
+
+# Leases
+sub lease_of
+{
+	my ($key) = @_;
+
+	return sql("SELECT lease FROM store.keys WHERE key = '$key'");
+}
+
+damage();
+sql(q{SELECT etcd('Lease/LeaseGrant', ARRAY[pb(1, 9999) || pb(2, 7)]),
+	etcd('KV/Put', ARRAY[pb(1, '/green/leased') || pb(3, 7)])});
+for my $role (\@blue, \@admin)
+{
+	sql(q{SELECT del('/blue/events/shop/e')});
+	succeeds([ qw(snapshot restore -y --prefix /blue/), $own, @$role ], 'a neighbor has the lease');
+	cmp_ok(lease_of('/blue/events/shop/e'), '>', 7, 'so the key gets another');
+}
+is(sql('SELECT count(*) FROM store.leases'), 2, 'which is the same each time');
+sql(q{SELECT etcd('KV/Put', ARRAY[pb(1, '/blue/shared') || pb(3, 7)])});
+is(sql(q{SET ROLE blue; SELECT etcd('Lease/LeaseRevoke', ARRAY[pb(1, 7)])}), 0,
+	"a tenant cannot revoke a lease that also has a neighbor's key");
+sql(q{SELECT etcd('Lease/LeaseRevoke', array_agg(pb(1, id))) FROM store.leases});
+
+# Restore a key with a short lease, and run Python statements before the result is checked.
+sub restore_slowly
+{
+	my ($statements) = @_;
+
+	sql(q{SELECT etcd('Lease/LeaseRevoke', ARRAY[pb(1, 8)])});
+	return capture('/usr/bin/python3', '-Bc', <<"PYTHON", @restore, '-y', "$directory/short");
+import sys
+sys.path.insert(0, "$FindBin::RealBin/../../contrib/storectl")
+from storectl import cli
+from storectl.tenant import restoring, sources
+def check(session, *rest, original=restoring.check_result):
+$statements
+    original(session, *rest)
+restoring.check_result = check
+sys.exit(cli.main())
+PYTHON
+}
+
+StoreCluster::poll('a file with a short lease', sub {
+	sql(q{SELECT etcd('Lease/LeaseGrant', ARRAY[pb(1, 6) || pb(2, 8)]),
+		etcd('KV/Put', ARRAY[pb(1, '/blue/short') || pb(3, 8)])});
+	storectl(qw(snapshot save --prefix /blue/), "$directory/short", @blue);
+	return lease_of('/blue/short');
+});
+is((restore_slowly(<<'PYTHON'))[0], 0, 'a restore outlasts the TTL of a lease');
+    restoring.call(session, "Lease/LeaseGrant", id=9, ttl=7)
+    while sources.granted_ttl(session, 9):
+        pass
+PYTHON
+my @ended = restore_slowly(<<'PYTHON');
+    session.rows("SELECT store_internal.etcd_call('Lease/LeaseRevoke', decode('0808', 'hex'))")
+PYTHON
+like("@ended", qr{^4 .* /blue/short .* has \s ended}sx, 'and says if one ends nevertheless');
+succeeds([ @restore, $own, '-y' ], 'the first file is restored again');
 
 # The history
 my $durable = $original =~ s{^/blue/events/ .* \n}{}mrx;

@@ -35,7 +35,8 @@ def decode(method: str, answer: bytes) -> Message:
     text = text[5:] if answer[0] == SQL_ERROR else text
     error = status_error("store", "UNAVAILABLE" if can_retry else "FAILED", text)
     if "permission denied" in text:
-        error.hint = f'Grant write-keys on the prefix, and on "{shown(MIRROR_RECORDS)}PREFIX".'
+        records = f'"{shown(MIRROR_RECORDS)}PREFIX"'
+        error.hint = f"Grant write-keys on the prefix. A mirror also needs it on {records}."
     raise error
 
 

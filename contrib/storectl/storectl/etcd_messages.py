@@ -34,12 +34,16 @@ FIELDS = {
     "LeaseGrantResponse": "2:id:int64",
     "LeaseKeepAliveRequest": "1:id:int64",
     "LeaseKeepAliveResponse": "3:ttl:int64",
-    "LeaseTimeToLiveRequest": "1:id:int64",
-    "LeaseTimeToLiveResponse": "4:granted_ttl:int64",
+    "LeaseTimeToLiveRequest": "1:id:int64 2:keys:bool",
+    "LeaseTimeToLiveResponse": "4:granted_ttl:int64 5:keys:*bytes",
     "AuthenticateRequest": "1:name:string 2:password:string",
     "AuthenticateResponse": "2:token:string",
     "StatusRequest": "",
     "StatusResponse": "2:version:string",
+    # The store's own; see src/etcd_api/quota_list.c.  A limit of -1 is none.
+    "Quota": "1:prefix:bytes 2:keys:int64 3:max_keys:int64 4:bytes:int64 5:max_bytes:int64",
+    "QuotaListRequest": "",
+    "QuotaListResponse": "2:quotas:*Quota",
 }
 COMPARE_VALUE = 3
 

@@ -17,11 +17,11 @@ from typing import NamedTuple
 from storectl.database import Session, connect
 from storectl.errors import CommandError, Exit
 from storectl.etcd import shown
-from storectl.etcd_calls import EtcdCalls, decode
+from storectl.etcd_calls import EtcdCalls, call, decode
 from storectl.etcd_messages import Message, delete, pb, put
 from storectl.output import Table, confirm, progress, report, warn
 from storectl.snapshot_file import SnapshotFile
-from storectl.tenant import records, sources
+from storectl.tenant import leases, records, sources
 from storectl.tenant.records import Key, Lease
 from storectl.tenant.sources import Scope
 
@@ -32,12 +32,6 @@ SHOWN_DIRECTORIES = 40
 ACTIONS = ("create", "replace", "delete", "keep")
 
 LIVE = f"SELECT key, sha256(value), length(value), lease FROM store.keys WHERE {sources.IN_SCOPE}"
-QUOTAS = """
-    SELECT prefix, keys + %(keys)s AS keys, max_keys, bytes + %(bytes)s AS bytes, max_bytes
-    FROM store.quotas WHERE position(prefix::bytea IN %(prefix)s) = 1
-        AND (%(keys)s > 0 AND keys + %(keys)s > max_keys
-            OR %(bytes)s > 0 AND bytes + %(bytes)s > max_bytes)
-"""
 
 
 class State(NamedTuple):
@@ -50,7 +44,7 @@ class State(NamedTuple):
 class Plan:
     wanted: dict[bytes, State]
     live: dict[bytes, State]
-    grants: dict[int, int] = field(default_factory=dict)  # the TTLs of leases that have ended
+    choices: list[leases.Choice] = field(default_factory=list)
 
     def action(self, key: bytes) -> str:
         if key not in self.wanted:
@@ -86,13 +80,20 @@ def make_plan(session: Session, file: SnapshotFile, scope: Scope) -> Plan:
         raise CommandError(message, "To delete the tenant, use etcdctl del --prefix.")
 
     live = read_live(session, scope)
-    leases = {state.lease for state in wanted.values()} - {0}
-    ended = {lease for lease in leases if sources.granted_ttl(session, lease) == 0}
-    expired = {lease for lease in ended if not ttls.get(lease)}
-    kept = {key: state for key, state in wanted.items() if state.lease not in expired}
+    used = {state.lease for state in live.values()}
+    choices = {
+        lease: leases.choose(session, scope.prefix, lease, ttls.get(lease, 0), used)
+        for lease in {state.lease for state in wanted.values()} - {0}
+    }
+    ids = {lease: choice.id for lease, choice in choices.items() if choice} | {0: 0}
+    kept = {
+        key: state._replace(lease=ids[state.lease])
+        for key, state in wanted.items()
+        if state.lease in ids
+    }
     if len(kept) < len(wanted):
         progress(f"skipping {len(wanted) - len(kept)} keys whose leases have ended")
-    return Plan(kept, live, {lease: ttls[lease] for lease in ended - expired})
+    return Plan(kept, live, [choice for choice in choices.values() if choice])
 
 
 def describe(plan: Plan, prefix: bytes) -> str:
@@ -108,24 +109,30 @@ def describe(plan: Plan, prefix: bytes) -> str:
     return Table().format([*rows, ["total", *(total[action] for action in ACTIONS)]])
 
 
-def check_quotas(session: Session, plan: Plan, prefix: bytes) -> None:
-    """Only a role that can monitor learns of this before it is halfway through."""
-    if not session.value("SELECT has_table_privilege(to_regclass('store.quotas'), 'SELECT')"):
-        return
-
-    def size(states: dict[bytes, State]) -> int:
-        return sum(len(key) + state.size for key, state in states.items())
-
-    growth = {
-        "keys": len(plan.wanted) - len(plan.live),
-        "bytes": size(plan.wanted) - size(plan.live),
-    }
-    for quota in session.named_rows(QUOTAS, growth | {"prefix": prefix}):
+def check_quota(quota: Message, plan: Plan) -> None:
+    """The store refuses a write that adds to a prefix which then exceeds that limit."""
+    prefix = quota.prefix
+    wanted, live = (
+        {key: len(key) + state.size for key, state in states.items() if key.startswith(prefix)}
+        for states in (plan.wanted, plan.live)
+    )
+    n_keys = quota.keys + len(wanted) - len(live)
+    n_bytes = quota.bytes + sum(wanted.values()) - sum(live.values())
+    if (0 <= quota.max_keys < n_keys and wanted.keys() - live.keys()) or (
+        0 <= quota.max_bytes < n_bytes and any(map(plan.grows, wanted))
+    ):
         raise CommandError(
-            f"{quota['keys']} keys of {quota['bytes']} bytes would exceed the quota of"
-            f" {quota['prefix']}; nothing was changed",
+            f"{n_keys} keys of {n_bytes} bytes would exceed the quota of {shown(prefix)};"
+            " nothing was changed",
             'Raise it with "storectl quota set".',
         )
+
+
+def check_quotas(session: Session, plan: Plan, prefix: bytes) -> None:
+    if session.version() not in ("0.1", "0.2"):
+        for quota in call(session, "Quota/QuotaList").quotas:
+            if prefix.startswith(quota.prefix) or quota.prefix.startswith(prefix):
+                check_quota(quota, plan)
 
 
 def operations(plan: Plan, file: SnapshotFile, prefix: bytes) -> Iterator[Message]:
@@ -139,7 +146,7 @@ def operations(plan: Plan, file: SnapshotFile, prefix: bytes) -> Iterator[Messag
                 and plan.action(record.key) != "keep"
                 and plan.grows(record.key) == grows
             ):
-                yield put(record.key, value=record.value, lease=record.lease)
+                yield put(record.key, value=record.value, lease=plan.wanted[record.key].lease)
 
 
 def batches(ops: Iterable[Message]) -> Iterator[list[bytes]]:
@@ -156,11 +163,12 @@ def batches(ops: Iterable[Message]) -> Iterator[list[bytes]]:
 
 def write(session: Session, plan: Plan, file: SnapshotFile, prefix: bytes) -> None:
     calls, done = EtcdCalls(session), 0
-    for lease, ttl in plan.grants.items():
-        calls.call("Lease/LeaseGrant", id=lease, ttl=ttl)
+    for choice in plan.choices:
+        if not choice.exists:
+            calls.call("Lease/LeaseGrant", id=choice.id, ttl=choice.ttl)
     for batch in batches(operations(plan, file, prefix)):
         for answer in calls.submit("KV/Txn", batch):
-            # A short lease can end before its keys are written, as it would soon after.
+            # check_result() reports the keys of a lease that has ended.
             if not answer.endswith(b"requested lease not found"):
                 decode("KV/Txn", answer)
         if done // PROGRESS_KEYS != (done := done + len(batch)) // PROGRESS_KEYS:
@@ -168,19 +176,19 @@ def write(session: Session, plan: Plan, file: SnapshotFile, prefix: bytes) -> No
 
 
 def check_result(session: Session, plan: Plan, scope: Scope) -> None:
-    """Keys with a lease come and go by themselves."""
     result = Plan(plan.wanted, read_live(session, scope))
-    wrong = [
-        key
-        for key, action in result.actions()
-        if action != "keep" and not (result.wanted.get(key) or result.live[key]).lease
-    ]
-    if wrong:
-        raise CommandError(
-            f"{len(wrong)} keys were changed by another client, such as {shown(wrong[0])}",
-            "Stop the tenant's API servers, and repeat the command.",
-            Exit.DEGRADED,
-        )
+    wrong = [key for key, action in result.actions() if action != "keep"]
+    if not wrong:
+        return
+    lease = plan.wanted[wrong[0]].lease if wrong[0] in plan.wanted else 0
+    if lease and not sources.granted_ttl(session, lease):
+        problem = f"{len(wrong)} keys differ; the lease of {shown(wrong[0])} has ended meanwhile"
+        raise CommandError(problem, "Repeat the command.", Exit.DEGRADED)
+    raise CommandError(
+        f"{len(wrong)} keys were changed by another client, such as {shown(wrong[0])}",
+        "Stop the tenant's API servers, and repeat the command.",
+        Exit.DEGRADED,
+    )
 
 
 def spool_past(session: Session, options: Namespace, path: Path) -> Scope:
@@ -231,7 +239,10 @@ def run(options: Namespace) -> Exit:
         if counts.keys() - {"keep"}:
             progress(f"plan:\n{describe(plan, prefix)}")
             confirm(options, "The tenant's API servers should be stopped meanwhile.")
-            with kept_unless_done(path, is_needed=options.file is None and scope.origin is None):
+            with (
+                kept_unless_done(path, is_needed=options.file is None and scope.origin is None),
+                leases.kept_alive(connect(options), plan.choices),
+            ):
                 write(session, plan, file, prefix)
                 check_result(session, plan, scope)
     report(options, result, f"{shown(prefix)} is as it was at revision {file.revision}")
