@@ -68,14 +68,37 @@ note_time(uint64 now_ms)
 	timing.index = 0;
 }
 
+static uint64
+usual_ms(void)
+{
+	return Min(timing.took_ms[0], timing.took_ms[1]);
+}
+
+static uint64
+fastest_ms(void)
+{
+	return Min(usual_ms(), Min(timing.fastest_ms[0], timing.fastest_ms[1]));
+}
+
+/*
+ * Return the factor by which a saturated cluster of more than three members waits longer.  Waiting
+ * for the flush in progress cannot double the time of a commit, so only saturation does.
+ */
+static uint64
+saturation_factor(void)
+{
+	if (usual_ms() < 2 * fastest_ms() || usual_ms() <= GROUP_COMMIT_WAIT_MS)
+		return 1;
+	return Max(configuration_current()->n_members, 3) - 2;
+}
+
 /* Return how long writes gather: the time spent queueing, times the slowdown that it causes. */
 static uint64
 gathering_ms(void)
 {
-	uint64		usual_ms = Min(timing.took_ms[0], timing.took_ms[1]);
-	uint64		fastest_ms = Min(usual_ms, Min(timing.fastest_ms[0], timing.fastest_ms[1]));
+	uint64		queueing_ms = usual_ms() - fastest_ms();
 
-	return MIN_GATHERING_MS + (usual_ms - fastest_ms) * usual_ms / Max(fastest_ms, 1);
+	return MIN_GATHERING_MS + saturation_factor() * queueing_ms * usual_ms() / Max(fastest_ms(), 1);
 }
 
 void
@@ -110,7 +133,7 @@ wait_until(void)
 {
 	if (batch.committed_ms == 0)
 		return batch.proposed_ms + gathering_ms();
-	return batch.committed_ms + Min(gathering_ms(), GROUP_COMMIT_WAIT_MS);
+	return batch.committed_ms + Min(gathering_ms(), saturation_factor() * GROUP_COMMIT_WAIT_MS);
 }
 
 bool

@@ -11,8 +11,9 @@
  *
  * The clients whose writes have just been committed are about to come back.  So
  * after a commit the next batch waits for as many more writes: for the same time,
- * and never longer than GROUP_COMMIT_WAIT_MS.  A lone client never waits.  What
- * fills a batch is not held back.
+ * and no longer than GROUP_COMMIT_WAIT_MS.  A lone client never waits.  What fills
+ * a batch is not held back.  Each further member adds to the cost of a batch, so a
+ * saturated cluster of more than three extends both times.
  *
  * In the same way, as long as writes follow one another closely, what is
  * committed is told to the followers with the next batch, and not by a message
