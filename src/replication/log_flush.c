@@ -12,10 +12,10 @@
  */
 #include "replication/log_flush.h"
 
+#include "access/xact.h"
 #include "access/xlog.h"
 #include "common/clock.h"
 #include "ipc/worker.h"
-#include "utils/guc.h"
 
 /* Further commits count as one with the last of these. */
 #define MAX_COMMITS	64
@@ -45,6 +45,7 @@ log_flush_init(uint64 last_index)
 void
 log_flush_commit(uint64 last_index, bool waits)
 {
+	int			commit_level = synchronous_commit;
 	PendingCommit *commit;
 
 	if (flush.n_commits == 0)
@@ -54,10 +55,12 @@ log_flush_commit(uint64 last_index, bool waits)
 	commit = &flush.commits[flush.n_commits - 1];
 
 	waits = waits || status_worker_pid(WORKER_FLUSH) == 0;
+
+	/* Before PostgreSQL 16, SET LOCAL makes the commit visit every parameter. */
 	if (!waits)
-		(void) set_config_option("synchronous_commit", "off", PGC_SUSET, PGC_S_SESSION,
-								 GUC_ACTION_LOCAL, true, 0, false);
+		synchronous_commit = SYNCHRONOUS_COMMIT_OFF;
 	worker_commit();
+	synchronous_commit = commit_level;
 	commit->end = XactLastCommitEnd;
 	commit->last_index = last_index;
 	if (!waits)
