@@ -52,6 +52,7 @@ bench_settings()
 		shared_buffers = 256MB
 		max_wal_size = 4GB
 		min_wal_size = 2GB
+		wal_buffers = 64MB
 		checkpoint_timeout = 30s
 		checkpoint_completion_target = 0.5
 		bgwriter_flush_after = 0

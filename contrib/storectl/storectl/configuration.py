@@ -46,6 +46,8 @@ HBA_BLOCK = re.compile(rb"^# BEGIN storectl\n.*?^# END storectl\n", re.M | re.S)
 STORE_WORKERS = 10
 # Creating WAL segments stalls commits, so keep enough of them to recycle.
 WAL_MINIMUM_MB = {"min_wal_size": 2048, "max_wal_size": 4096}
+# With less, installing a Raft snapshot waits whenever a WAL segment is flushed.
+WAL_BUFFERS = "64MB"
 # A crashed member replays the WAL of at most 45 s.  Only PostgreSQL's defaults are replaced.
 CHECKPOINTS = {"checkpoint_timeout": ("300", "30s"), "checkpoint_completion_target": ("0.9", "0.5")}
 
@@ -95,6 +97,8 @@ def initial_settings(server: Server) -> dict[str, str]:
     }
     for name, minimum in WAL_MINIMUM_MB.items():
         settings[name] = f"{max(minimum, int(server.setting(name)))}MB"
+    if server.setting("wal_buffers") == "-1":
+        settings["wal_buffers"] = WAL_BUFFERS
     if all(server.setting(name) == default for name, (default, _) in CHECKPOINTS.items()):
         settings |= {name: value for name, (_, value) in CHECKPOINTS.items()}
     sockets = server.setting("unix_socket_directories")
