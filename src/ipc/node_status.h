@@ -165,8 +165,8 @@ typedef struct SharedProgress
 	pg_atomic_uint64 flush_wanted;
 
 	/*
-	 * Up to where a leader expects its log to be committed soon, so that the apply worker
-	 * can go ahead; 0 on other members, and when the apply worker has given up.  And how
+	 * Up to where the log is expected to be committed soon, so that the apply worker can go
+	 * ahead; 0 after a change of leader, and when the apply worker has given up.  And how
 	 * often written entries may have been taken back, which changes after that has become 0;
 	 * raft worker.
 	 */

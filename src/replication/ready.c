@@ -24,6 +24,7 @@
 #include "common/stats.h"
 #include "replication/log_cache.h"
 #include "replication/log_flush.h"
+#include "replication/proposals.h"
 #include "utils/memutils.h"
 #include "ipc/worker.h"
 
@@ -33,7 +34,7 @@ static struct
 	uint64		written;		/* the last entry in the tables */
 	uint64		commit;
 	uint64		write_ms;		/* how long the last flush took */
-	uint64		awaited;		/* the last entry of a leader's write, ... */
+	uint64		awaited;		/* the last entry that could be applied ahead, ... */
 	uint64		awaited_since_ms;
 	uint64		commit_ms;		/* ... and how long it took to be committed */
 
@@ -208,15 +209,17 @@ write_log(void)
 }
 
 /*
- * Let the apply worker begin with what a leader has just written, while disks and members
- * are busy with it; unless something before it has to be committed first, or what it
- * replaces can still be seen, or they were slow the last time.
+ * Let the apply worker begin with what was just written, while disks and members are busy
+ * with it; unless something before it has to be committed first, or what it replaces can
+ * still be seen, or they were slow the last time.  A follower does so only for its own writers.
  */
 static void
 let_apply_go_ahead(uint64 written_before)
 {
-	if (ready.state != RAFT_LEADER || ready.written == written_before ||
-		ready.commit < written_before || ready.truncate_from != 0)
+	if (ready.state != RAFT_LEADER && proposals.n_proposed == 0)
+		return;
+	if (ready.written == written_before || ready.commit < written_before ||
+		ready.truncate_from != 0)
 		return;
 	ready.awaited = ready.written;
 	ready.awaited_since_ms = monotonic_ms();

@@ -9,9 +9,9 @@
  * was.  That order is what lets the raft worker conclude that an unanswered
  * write of an earlier term is lost (proposals.h).
  *
- * A leader's apply worker goes ahead: if nothing else is left to do, it applies
- * what the raft worker is just writing to the log, and waits with the commit of
- * its transaction until a majority has it.
+ * On a leader, and on a follower that has forwarded a write, it goes ahead: if
+ * nothing else is left to do, it applies what the raft worker is just writing to
+ * the log, and waits with the commit of its transaction until a majority has it.
  *
  * Its commits are asynchronous: what they wrote can be made again from the
  * log, which precedes them in the WAL.
@@ -370,7 +370,7 @@ apply_reserved_entry(void)
 }
 
 /*
- * Apply one batch of what is committed, or else of what a leader here expects to be.
+ * Apply one batch of what is committed, or else of what the raft worker expects to be.
  * Returns false if there is nothing.
  */
 static bool

@@ -572,7 +572,7 @@ publish(void)
 	status_report_members(&worker.node, &status);
 	status_publish(&status);
 	status_report_problems(worker.update.leader, worker.removed, worker.now_ms);
-	if (status.state != RAFT_LEADER)
+	if (status.state != RAFT_LEADER && worker.state_changed)
 		pg_atomic_write_u64(&progress->expected_index, 0);
 
 	worker.published_ms = worker.now_ms;

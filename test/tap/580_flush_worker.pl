@@ -92,6 +92,25 @@ for my $pair ([ $slow, $other ], [ $leader, $slow ])
 	$cluster->wait_all_writable;
 }
 
+# A follower applies its own write ahead, unless the previous one was slow.
+my $seen = StoreCluster::poll('a follower that applies ahead and gives up', sub {
+	sql($other, put());
+	my $offset = -s $other->logfile;
+
+	hold_disk($_) for $leader, $slow;
+	my ($state) = StoreCluster::sqlstate($other, q{SET store.request_timeout = '1s';} . put());
+	my $count = sql($other, "SELECT count(*) FROM store.resources WHERE name = 'w$n_writes'");
+	my $is_committed = $cluster->status($other, 'commit_index = last_index') eq 't';
+	my $has_given_up = slurp_file($other->logfile, $offset) =~ /was \s not \s committed/x;
+
+	release_disk($_) for $leader, $slow;
+	return $has_given_up && !$is_committed && "$state, $count rows";
+});
+is($seen, 'RS500, 0 rows', 'what a follower has applied ahead is not visible');
+$cluster->wait_all_writable;
+is(sql($other, "SELECT store.get('ConfigMap', 'w$n_writes', 'default') IS NOT NULL"),
+	't', 'and is applied again once it is committed');
+
 # The flush worker ends while it owes a flush.
 hold_disk($_) for $slow, $other;
 my $pid = flush_worker($slow);
