@@ -428,9 +428,9 @@ sub delete_beside
 sub deletion
 {
 	my $count = $ENV{OBJECTS} // 1_000_000;
+	my @pods = $ENV{BENCH_CASE} eq 'delete' ? [ delete => pods => int($count * 0.06) ] : ();
 
-	for my $case ([ delete => pods => int($count * 0.06) ], [ delete => blobs => $count ],
-		[ revoke => blobs => $count ])
+	for my $case (@pods, [ $ENV{BENCH_CASE}, blobs => $count ])
 	{
 		requires_near_etcd("@$case", 'write', map { delete_beside($_, @$case) } @systems);
 	}
@@ -471,6 +471,7 @@ my %cases = (
 	scale => [ \&scale, 1 ],
 	leases => [ \&leases, 3 ],
 	delete => [ \&deletion, 3, 'etcd' ],
+	revoke => [ \&deletion, 3, 'etcd' ],
 	resume => [ \&resume, 3, 'etcd' ],
 	tenants => [ sub { drill($cluster, @systems) }, 3, 'etcd' ]);
 my ($case, @setup) = @{ $cases{ $ENV{BENCH_CASE} } // croak "unknown case $ENV{BENCH_CASE}" };
