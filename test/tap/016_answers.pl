@@ -80,7 +80,8 @@ $writer->finish;
 
 # Here whatever the raft worker takes on happens.  (The state of a statement does not
 # tell: one that is canceled when its function has returned has written, too.)
-$node->safe_psql('postgres', 'SELECT store.barrier()');
+# A barrier would not wait for the last ones, which may be uncommitted, but a write does.
+$node->safe_psql('postgres', 'SELECT store.put(' . StoreCluster::configmap('behind', 1) . ')');
 note($node->safe_psql('postgres', q{
 	SELECT outcome, requests FROM store.stat_requests WHERE kind = 'create' AND requests > 0}));
 is($node->safe_psql('postgres', q{SELECT count(*) FROM store.resources WHERE name ~ '^canceled-'}),

@@ -61,21 +61,29 @@ hold_disk($leader);
 ok(sql($_, put()), 'a write on ' . $_->name . " does without the leader's disk") for $leader, $slow;
 release_disk($leader);
 
+my ($index, $n_read, $vouched);
+
 hold_disk($slow);
-my $index = sql($slow, put());
-is(sql($slow, "SELECT count(*) FROM store.resources WHERE resource_version = $index"),
-	1, 'a follower answers and reads without its own disk');
+StoreCluster::poll('comparisons without a flush', sub {
+	my $flushed = sql($slow, 'SELECT pg_current_wal_flush_lsn()');
 
-# Members compare their states once a second; the second round is after all answers to the first.
-for (1, 2)
-{
-	my $written = sql($leader, put());
+	$index = sql($slow, put());
+	$n_read = sql($slow, "SELECT count(*) FROM store.resources WHERE resource_version = $index");
 
-	StoreCluster::poll('a comparison',
-		sub { sql($leader, put()) && vouched_for($other) >= $written });
-}
-cmp_ok(vouched_for($slow), '<', $index, 'it does not vouch for entries that a crash would lose');
+	# Members compare their states once a second; the second round follows all answers to the first.
+	for (1, 2)
+	{
+		my $written = sql($leader, put());
+
+		StoreCluster::poll('a comparison',
+			sub { sql($leader, put()) && vouched_for($other) >= $written });
+	}
+	$vouched = vouched_for($slow);
+	return sql($slow, 'SELECT pg_current_wal_flush_lsn()') eq $flushed;
+});
 lose_power($cluster, $slow);
+is($n_read, 1, 'a follower answers and reads without its own disk');
+cmp_ok($vouched, '<', $index, 'it does not vouch for entries that a crash would lose');
 $cluster->is_same_everywhere('after a crash it catches up, and is not fenced');
 my ($log_end) = slurp_file($slow->logfile) =~ /.* is \s running: .*? log \s up \s to \s (\d+)/sx;
 cmp_ok($log_end, '<', $index, 'although it had lost entries that it had applied');
