@@ -24,6 +24,7 @@ typedef struct StatusShared
 {
 	/* procno + 1 of each worker; 0: not there */
 	pg_atomic_uint32 workers[N_WORKERS];
+	pg_atomic_uint32 woken[N_WORKERS];	/* see status_take_wake() */
 
 	ConditionVariable version_known;
 
@@ -37,7 +38,7 @@ SharedProgress *progress = NULL;
 
 static StatusShared *shared = NULL;
 static LWLock *node_lock = NULL;
-static WorkerKind my_kind;
+static WorkerKind my_kind = N_WORKERS;
 
 static void
 init_progress(void)
@@ -126,9 +127,17 @@ status_wake(WorkerKind kind)
 {
 	PGPROC	   *proc = worker_proc(kind);
 
+	pg_atomic_write_u32(&shared->woken[kind], 1);
+
 	/* A latch set for a process that is just leaving does no harm. */
 	if (proc != NULL)
 		SetLatch(&proc->procLatch);
+}
+
+bool
+status_take_wake(void)
+{
+	return my_kind != N_WORKERS && pg_atomic_exchange_u32(&shared->woken[my_kind], 0) != 0;
 }
 
 int

@@ -303,6 +303,12 @@ extern bool status_register(WorkerKind kind);
 /* Set a worker's latch, if it is there. */
 extern void status_wake(WorkerKind kind);
 
+/*
+ * Tell whether this worker was woken since the last call.  The latch alone does not tell,
+ * because waiting for a lock resets it.
+ */
+extern bool status_take_wake(void);
+
 /* Return its process id, or 0. */
 extern int	status_worker_pid(WorkerKind kind);
 

@@ -278,7 +278,11 @@ worker_sleep(long timeout_ms)
 
 	if (timeout_ms >= 0)
 		events |= WL_TIMEOUT;
-	(void) WaitLatch(MyLatch, events, timeout_ms, PG_WAIT_EXTENSION);
+	if (!status_take_wake())
+	{
+		(void) WaitLatch(MyLatch, events, timeout_ms, PG_WAIT_EXTENSION);
+		(void) status_take_wake();
+	}
 	ResetLatch(MyLatch);
 }
 
