@@ -230,12 +230,13 @@ classify_range(const uint8_t *request, size_t length)
 		SHARES_NOTHING_LOCAL : SHARES_SNAPSHOT;
 }
 
-/* Are all operations of a transaction serializable reads? */
-static bool
-is_serializable(const uint8_t *txn, size_t length)
+/* Return the number of a transaction's operations if all are serializable reads, or else -1. */
+static int
+count_serializable(const uint8_t *txn, size_t length)
 {
 	ProtobufReader reader = protobuf_reader(txn, length);
 	ProtobufField part;
+	int			n = 0;
 
 	while (protobuf_next(&reader, &part))
 	{
@@ -247,16 +248,19 @@ is_serializable(const uint8_t *txn, size_t length)
 		protobuf_read(part.data, part.length, op, COUNT(op));
 		protobuf_read(op[PB_OP_RANGE].data, op[PB_OP_RANGE].length, range, COUNT(range));
 		if (range[PB_RANGE_SERIALIZABLE].value == 0)
-			return false;
+			return -1;
+		n++;
 	}
-	return true;
+	return n;
 }
 
 static Sharing
 classify_txn(const uint8_t *request, size_t length)
 {
-	if (is_serializable(request, length))
-		return SHARES_NOTHING_LOCAL;
+	int			n_reads = count_serializable(request, length);
+
+	if (n_reads >= 0)
+		return n_reads > 0 ? SHARES_NOTHING_LOCAL : SHARES_NOTHING;
 	return has_range(request, length, MAX_DEPTH) ? SHARES_NOTHING : SHARES_COMMIT;
 }
 

@@ -556,7 +556,9 @@ txn_is_read_only(const KeyTxn *txn)
 bool
 txn_is_serializable(const KeyTxn *txn)
 {
-	return all_ranges(txn->success, txn->n_success, true) &&
+	/* Without a Range, the client has not asked for a stale answer. */
+	return txn->n_success + txn->n_failure > 0 &&
+		all_ranges(txn->success, txn->n_success, true) &&
 		all_ranges(txn->failure, txn->n_failure, true);
 }
 

@@ -132,6 +132,8 @@ $leader->safe_psql('postgres', q{
 	WHERE backend_type = 'store raft worker'});
 ok($cluster->await($watch, qr/no leader/), 'a watch that requires a leader ends');
 ok($cluster->await($observer, qr/no leader/), 'so does any other such stream');
+is($cluster->request($leader, 'kv/txn', { compare => [ \%key ] })->{code},
+	14, 'a Txn that only compares needs a quorum');
 like(page('/health'), qr/^503 .*RAFT NO LEADER/, '/health fails');
 like(page('/readyz'), qr/^503 .*\[\+\]serializable_read ok\n\[-\]linearizable_read failed/s,
 	'/readyz names the check that fails');
