@@ -326,7 +326,8 @@ await_commit(uint64 index, uint64 truncations)
 	pg_atomic_write_u64(&progress->expected_index, 0);
 	ereport(LOG,
 			(errmsg("store apply worker is restarting because entry " UINT64_FORMAT " was not "
-					"committed", index)));
+					"committed in time", index),
+			 errdetail("The worker applies the entry again if it is committed later.")));
 	proc_exit(0);
 }
 
