@@ -62,7 +62,7 @@ CREATE TABLE store.key_events
 	name text COLLATE "C",
 	PRIMARY KEY (revision, ordinal)
 );
-COMMENT ON TABLE store.key_events IS 'the retained history of store.keys, with previous values';
+COMMENT ON TABLE store.key_events IS 'the default history of store.keys, with previous values';
 
 -- The rows are in segments, like those of store.events.  With this toast_tuple_target, a value
 -- that fits its row in store.keys is copied as it is, instead of being compressed or moved again.

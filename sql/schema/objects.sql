@@ -55,7 +55,7 @@ CREATE OR REPLACE VIEW store.object_events WITH (security_invoker) AS
 		ON k.key IS NULL AND NOT e.deleted
 	WHERE e.kind IS NOT NULL AND e.origin <> 'sql';
 COMMENT ON VIEW store.object_events IS
-	'the retained history of store.objects: each change, with the object after it';
+	'the default history of store.objects: each change, with the object after it';
 
 CREATE OR REPLACE VIEW store.object_states WITH (security_invoker) AS
 	SELECT resource_version, type, api_group, version, kind, namespace, name, previous, reason,

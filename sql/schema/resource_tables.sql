@@ -51,7 +51,7 @@ CREATE TABLE store.events
 	PRIMARY KEY (resource_version, ordinal)
 );
 COMMENT ON TABLE store.events IS
-	'the retained history: each committed change, in the order of the Raft log';
+	'the default history: each committed change, in the order of the Raft log';
 
 -- lz4 is several times faster than the default compression.  The segments inherit it.
 DO $$

@@ -104,6 +104,6 @@ is(sql(q{SELECT count(*) FROM store.keys WHERE value = 'live'}), 1, 'and not ove
 sql(q{SELECT put('/r/namespaces/e', 'k8s:enc:aescbc:v1:key:x'), del('/r/namespaces/e')});
 fails([ @undelete, qw(ns/e -y) ], 1, qr/encrypted.*Use --at/s, 'encrypted namespace');
 sql("SELECT store.compact($start - 1)");
-fails([ @undelete, qw(ns/shop -y) ], 1, qr/before the retained history/, 'compacted history');
+fails([ @undelete, qw(ns/shop -y) ], 1, qr/before the history starts/, 'compacted history');
 
 done_testing();

@@ -75,7 +75,7 @@ def configure(parser: ArgumentParser) -> None:
     add("--origin", help='the etcd prefix of an API server or a mirror, or "sql"')
     add("--kind", action="append", metavar="TYPE,...", help="only objects of these types")
     add("-l", "--selector", help="only objects with these labels before or after a change")
-    add("--since", metavar="TIME", help=f"{TIME_HELP} (default: all retained history)")
+    add("--since", metavar="TIME", help=f"{TIME_HELP} (default: the whole history)")
     add("--until", metavar="TIME", help="(default: now)")
     add("--all", action="store_true", help="also show status updates and routine writes")
     add("--full", action="store_true", help="print added and deleted objects, and long changes")

@@ -119,7 +119,7 @@ def build(session: Session, query: Query) -> Report:
         session.rows("SET LOCAL jit = off; SELECT store.history_start()")
         known = coverage.known_kinds(session, query)
         if not known:
-            warnings.append("no such object is stored, now or in the retained history")
+            warnings.append("no such object is stored, now or in the history")
         if retention := coverage.Retention(session, query, known).warning():
             warnings.append(retention)
         gaps = coverage.mirror_gaps(session, query)

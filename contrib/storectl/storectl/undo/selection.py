@@ -65,7 +65,7 @@ def no_deletion(session: Session, target: Target, origin: str | None) -> Command
     seen = "" if visibility.is_complete else " that this role can read"
     return CommandError(
         f"found no deletion of {target}{seen}",
-        "It may be terminating, or have been deleted before the retained history."
+        "It may be terminating, or have been deleted before the history starts."
         " To restore only the contents of a namespace, use --at.",
     )
 
@@ -86,7 +86,7 @@ def find_root(history: History, target: Target, at: str | None) -> tuple[State |
         raise no_deletion(history.session, target, history.origin)
     root = max(found, key=lambda state: state.deleted)
     if not root.object:
-        raise CommandError(f"the deletion of {target} began before the retained history")
+        raise CommandError(f"the deletion of {target} began before the history starts")
     if root.encryption and not at:
         message = f"cannot tell when the deletion of {target} began, because it is encrypted"
         if is_container:
