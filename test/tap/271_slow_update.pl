@@ -40,7 +40,15 @@ is($node->safe_psql('postgres', "$PUT; SELECT installed_version = default_versio
 	FROM pg_available_extensions WHERE name = 'store'"), "Replaced\nt", 'a slow update succeeds');
 $slow->quit;
 
-is((StoreCluster::sqlstate($node, <<'SQL'))[1], '', 'so does a slow DROP EXTENSION');
+$idle = $node->background_psql('postgres', on_error_stop => 0);
+my $pid = $idle->query_safe('SELECT pg_backend_pid()');
+$idle->query_safe('BEGIN; DROP EXTENSION store');
+my $is_gone = "SELECT count(*) = 0 FROM pg_stat_activity WHERE pid = $pid";
+ok($node->poll_query_until('postgres', $is_gone), 'an idle DROP EXTENSION is ended');
+is($node->safe_psql('postgres', $PUT), 'Replaced', 'and the store continues');
+$idle->{run}->kill_kill;
+
+is((StoreCluster::sqlstate($node, <<'SQL'))[1], '', 'a working DROP EXTENSION succeeds');
 DO $$
 BEGIN
 	DROP EXTENSION store;
