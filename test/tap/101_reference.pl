@@ -47,8 +47,9 @@ sub documented
 sub expected
 {
 	my ($query) = @_;
+	my $rows = $node->safe_psql('postgres', $query);
 
-	return [ split /\n/, $node->safe_psql('postgres', $query) ];
+	return [ split /\n/, $rows =~ s/timestamp with time zone/timestamptz/gr ];
 }
 
 # Those of the first list that are not in the second.
@@ -80,8 +81,7 @@ my $is_public = q{relnamespace = 'store'::regnamespace AND relkind IN ('r', 'v')
 $wanted{views} = expected("SELECT 'store.' || relname FROM pg_class WHERE $is_public");
 $wanted{columns} = expected(
 	qq{
-	SELECT format('store.%s | `%s` | %s', relname, attname,
-		replace(format_type(atttypid, atttypmod), 'timestamp with time zone', 'timestamptz'))
+	SELECT format('store.%s | `%s` | %s', relname, attname, format_type(atttypid, atttypmod))
 	FROM pg_class c JOIN pg_attribute ON attrelid = c.oid AND attnum > 0 AND NOT attisdropped
 	WHERE $is_public});
 $wanted{settings} = expected(
@@ -116,6 +116,19 @@ $wanted{errors} = [ keys %raised ];
 
 my $text = join '', map { slurp_file("$top/doc/$_.md") } qw(reference configuration);
 my %there = documented($text);
+
+# A relation need not repeat the columns that it shares with another.
+my @all_columns = @{ $wanted{columns} };
+my $sharing = qr/^Has the columns of `(store\.\w+)`(?: except (`\w+`))?/m;
+while ($text =~ /^### (store\.\w+)\n\n.*\n$sharing/mg)
+{
+	my ($view, $base, $except) = ($1, $2, $3 // 'none');
+	my @shared = map { /^\Q$base\E \| (?!\Q$except\E )(.*)/ ? "$view | $1" : () } @all_columns;
+
+	is(@shared ? surplus(\@shared, \@all_columns) : $base, '', "$view has the columns of $base");
+	$wanted{columns} = [ split /\n/, surplus($wanted{columns}, \@shared) ];
+}
+
 for my $about (sort keys %wanted)
 {
 	cmp_ok(scalar @{ $wanted{$about} }, '>', 0, "$about: there are some");

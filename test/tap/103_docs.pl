@@ -12,9 +12,10 @@
 #
 # A block runs as a role with just the grants that the page's visible text names:
 #
-#   The examples on this page need a superuser.
-#   The examples in this section need the `read` and `write -n shop` grants.
-#   This example needs the `admin` and `CREATE ON SCHEMA public` grants.
+#   Examples need a superuser.                                      (the whole page)
+#   Examples in this section need the `read` and `write -n shop` grants.
+#   With the `admin` and `CREATE ON SCHEMA public` grants:          (the next block)
+#   As a superuser:
 #
 # A grant is given as to "storectl grant" or, in upper case, to GRANT.  The narrowest sentence
 # before the block counts, and without one the block cannot log in.  Comments run as a superuser.
@@ -51,11 +52,12 @@ sub roles_named
 	# Links count as their text, and words can be on different lines.
 	$text =~ s/\[(.*?)\]\(.*?\)/$1/gs;
 	$text =~ s/\s+/ /g;
-	while ($text =~ /\b(?:The|This) examples? (?:(?:on|in) this (\w+) )?needs? (.{0,200})/)
+	while ($text =~ /\b(Examples (?:in this section )?need|As(?= a superuser)|With(?= the `)) /)
 	{
-		my ($scope, $rest) = ($1 // 'example', $2);
+		my ($opening, $rest) = ($1, substr($text, $+[0]));
+		my $scope = $opening =~ /section/ ? 'section' : $opening =~ /need/ ? 'page' : 'example';
 
-		$text = substr($text, $-[2]);
+		$text = $rest;
 		$rest =~ /^(?:a superuser|the ((?:`[^`']+`(?:, | and )?)+) grants?)\b/
 		  or die "could not find the role in \"$rest\"";
 		push @named, $scope => defined $1 ? [ $1 =~ /`(.+?)`/g ] : ['superuser'];

@@ -239,10 +239,12 @@ for my $command ((map { $_->[0] } @tries), @local)
 {
 	my $outcome = $outcome{$command} // next;
 
+	next if $outcome eq 'Supported';
 	push @order, $outcome unless $commands{$outcome};
 	push @{ $commands{$outcome} }, "`$command`";
 }
 my $made = join '', map { '| ' . join(', ', @{ $commands{$_} }) . " | $_ |\n" } @order;
+$made .= "| All others | Supported |\n";
 
 if ($ENV{WRITE})
 {

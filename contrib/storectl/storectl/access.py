@@ -1,4 +1,7 @@
-"""Copies PostgreSQL roles and store grants between members; see store.export_access()."""
+"""Copies PostgreSQL roles and store grants between members; see store.export_access().
+
+Statements for role settings are built here, because a member at 0.2 returns unsafe ones.
+"""
 
 import re
 from argparse import Namespace

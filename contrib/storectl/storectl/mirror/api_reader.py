@@ -1,4 +1,8 @@
-"""Follows one kind: lists it, watches it, and compares the copy with it."""
+"""Follows one kind: lists it, watches it, and compares the copy with it.
+
+Objects are deleted only on evidence: an event, a complete list, or a kind that nothing defines.
+A comparison does not list at the watch's exact version, which would bypass the API server's cache.
+"""
 
 import math
 import random

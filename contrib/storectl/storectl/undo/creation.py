@@ -1,7 +1,8 @@
 """Creates deleted objects through the API server, and checks that they stay.
 
 Objects are created without owners, and linked to them afterwards.  So a claim or Secret is in
-place before its controller could make an empty one, and no reference ever dangles.
+place before its controller could make an empty one, and no reference ever dangles.  An
+annotation with the old uid lets a repeated run finish the links.
 """
 
 import time

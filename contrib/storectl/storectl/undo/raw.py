@@ -1,4 +1,7 @@
-"""Writes stored states back unchanged, with their uids, in an order that controllers accept."""
+"""Writes stored states back unchanged, with their uids, in an order that controllers accept.
+
+A plan is refused as a whole, because a StatefulSet without its claim is worse than neither.
+"""
 
 import time
 from collections.abc import Iterator

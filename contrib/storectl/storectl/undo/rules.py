@@ -1,4 +1,8 @@
-"""Decides which of the selected objects to leave out, however the rest is written."""
+"""Decides which of the selected objects to leave out, however the rest is written.
+
+Nothing records why an RBAC object was deleted, so one that went before its namespace counts as
+revoked, even if the same "kubectl delete -f" removed both.
+"""
 
 from argparse import Namespace
 from dataclasses import dataclass
