@@ -119,8 +119,8 @@ my %there = documented($text);
 
 # A relation need not repeat the columns that it shares with another.
 my @all_columns = @{ $wanted{columns} };
-my $sharing = qr/^Has the columns of `(store\.\w+)`(?: except (`\w+`))?/m;
-while ($text =~ /^### (store\.\w+)\n\n.*\n$sharing/mg)
+my $sharing = qr/Has\sthe\scolumns\sof\s`(store\.\w+)`(?:\sexcept\s(`\w+`))?/;
+while ($text =~ /^### (store\.\w+)\n\n(?:.+\n)?.*?$sharing/mg)
 {
 	my ($view, $base, $except) = ($1, $2, $3 // 'none');
 	my @shared = map { /^\Q$base\E \| (?!\Q$except\E )(.*)/ ? "$view | $1" : () } @all_columns;
