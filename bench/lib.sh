@@ -49,6 +49,7 @@ bench_settings()
 {
 	cat <<-CONF
 		max_connections = ${BENCH_CONNECTIONS:-400}
+		max_worker_processes = 18
 		shared_buffers = 256MB
 		max_wal_size = 4GB
 		min_wal_size = 2GB

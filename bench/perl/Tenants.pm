@@ -151,6 +151,10 @@ sub rehearse
 		'idle'));
 
 	$idle->{run}->pump until $idle->{err} =~ /ready/x;
+
+	# Writing out the tenants' keys would raise the quiet latencies, and with them the limit.
+	$_->safe_psql('postgres', 'CHECKPOINT') for @{ $system->{nodes} };
+	run_quietly('sync');
 	my %figures = (quiet => outcome(probe(\@planes, $QUIET_SECONDS)));
 	my $probe = probe(\@planes, 3600);
 	my @steps = disturbances($revision);
