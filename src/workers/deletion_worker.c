@@ -18,7 +18,10 @@
 #include "workers/deletion_worker.h"
 
 #include <time.h>
+#include <unistd.h>
 
+#include "access/xlog.h"
+#include "access/xlog_internal.h"
 #include "cluster/lock_conflict.h"
 #include "common/clock.h"
 #include "ipc/deletion_status.h"
@@ -28,6 +31,7 @@
 #include "storage/large_deletion.h"
 #include "storage/lease_store.h"
 #include "storage/log_store.h"
+#include "storage/proc.h"
 #include "storage/state_machine.h"
 
 /* How often the deletion worker looks whether it is in the way. */
@@ -36,6 +40,9 @@
 /* A rest lasts so many times the delay that it follows, within a limit. */
 #define REST_FACTOR	3
 #define MAX_REST_MS	100
+
+/* How many WAL segments are to exist after the current one. */
+#define WAL_SEGMENTS_AHEAD	2
 
 static uint64 my_index;
 
@@ -123,6 +130,29 @@ check_still_wanted(void)
 	}
 }
 
+/*
+ * A deletion can use up the recycled WAL segments.  The next process to flush WAL would then
+ * create a segment while it holds WALWriteLock, and all writes would wait for that.
+ */
+static void
+preallocate_wal(void)
+{
+	static XLogSegNo last;
+	XLogSegNo	current;
+
+	/*
+	 * If a checkpoint passed a segment before we create it, an empty file would take its place in
+	 * the archive.  An abort clears the flag too.
+	 */
+	Assert((MyProc->delayChkptFlags & DELAY_CHKPT_START) == 0);
+	MyProc->delayChkptFlags |= DELAY_CHKPT_START;
+	XLByteToSeg(GetXLogInsertRecPtr(), current, wal_segment_size);
+	last = Max(last, current);
+	while (last < current + WAL_SEGMENTS_AHEAD)
+		close(XLogFileInit(++last, GetWALInsertionTimeLine()));
+	MyProc->delayChkptFlags &= ~DELAY_CHKPT_START;
+}
+
 /* Return a clock that runs while this process does not. */
 static int64
 idle_ms(void)
@@ -151,6 +181,7 @@ give_way(void)
 	if (applied_before != 0 && delay_ms > 1 && applied + MIN_DELETION_GAP / 2 < my_index)
 		worker_sleep((long) Min(delay_ms * REST_FACTOR, MAX_REST_MS));
 	check_still_wanted();
+	preallocate_wal();
 	idle_before = idle_ms();
 	applied_before = applied;
 }

@@ -1,4 +1,4 @@
-# Leases and locks while a large deletion is pending.
+# Leases, locks and WAL segments while a large deletion is pending.
 
 use strict;
 use warnings;
@@ -48,6 +48,12 @@ sub begin_deletion
 	return $run;
 }
 
+sub segments_ahead
+{
+	return sql(q{SELECT count(*) FROM pg_ls_waldir()
+		WHERE name ~ '^[0-9A-F]{24}$' AND name > pg_walfile_name(pg_current_wal_insert_lsn())});
+}
+
 sql('CREATE EXTENSION store');
 EtcdSql::install($node);
 sql(<<'SQL');
@@ -89,6 +95,8 @@ FROM generate_series(1, 10000) AS i GROUP BY i / 200
 SQL
 $holder = hold('/large/9999');
 my $at_start = hold('/large/1');
+sql('SELECT pg_switch_wal(); SELECT store.barrier(); SELECT pg_current_xact_id()') for 1 .. 3;
+is(segments_ahead(), 0, 'no WAL segment is left to recycle');
 $deletion = begin_deletion('large');
 my $lock = IPC::Run::start([ 'psql', $node->connstr('postgres'), '-qc',
 	q{SET lock_timeout = '1min'; BEGIN; LOCK store.keys IN SHARE MODE} ]);
@@ -101,6 +109,7 @@ ok($lock->finish, 'a deletion that is being prepared gives way to whoever waits 
 $holder->quit;
 $deletion->finish;
 is_gone('large', 'and is completed later');
+is(segments_ahead(), 2, 'its worker has created the next WAL segments');
 
 # 40 MB behind 2,100 small keys need a larger gap than the smallest, of 2,048 entries.
 my $before = sql(<<'SQL');
