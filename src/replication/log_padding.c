@@ -21,6 +21,9 @@
 /* Writes queue behind so many empty entries at most. */
 #define PADDING_BATCH	256
 
+/* Without a pause between batches, padding would use all CPU time of raft and apply workers. */
+#define PADDING_INTERVAL_MS	20
+
 /* What this worker has seen of the pending deletion. */
 static struct
 {
@@ -30,6 +33,7 @@ static struct
 	uint64		unattended_ms;	/* how long it was DELETION_WANTED */
 	uint64		ready_ms;		/* since when it is prepared; 0: it is not */
 	uint64		padded;			/* the last entry of the latest batch */
+	uint64		next_ms;		/* the earliest time for the next one */
 }			seen;
 
 static void
@@ -79,7 +83,7 @@ log_padding_due(const struct raft *node, const struct raft_update *update, uint6
 		return 0;
 	observe(status, Max(now_ms, seen.last_ms));
 	if (status.index > last + 1 &&
-		(seen.ready_ms == 0 || waits_for_members(now_ms) ||
+		(seen.ready_ms == 0 || waits_for_members(now_ms) || now_ms < seen.next_ms ||
 		 update->commit_index < Min(seen.padded, last)))
 		return 0;
 	n = (uint32) Min(status.index - last, PADDING_BATCH);
@@ -88,7 +92,14 @@ log_padding_due(const struct raft *node, const struct raft_update *update, uint6
 	for (uint32 i = 0; i < n; i++)
 		batch[i] = (LogEntry) {.kind = ENTRY_NOOP};
 	seen.padded = last + n;
+	seen.next_ms = now_ms + PADDING_INTERVAL_MS;
 	return n;
+}
+
+uint64
+log_padding_deadline(uint64 now_ms)
+{
+	return seen.next_ms > now_ms ? seen.next_ms : 0;
 }
 
 uint32

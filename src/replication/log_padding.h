@@ -20,6 +20,9 @@
 extern uint32 log_padding_due(const struct raft *node, const struct raft_update *update,
 							  uint64 now_ms, LogEntry *batch);
 
+/* Return when the pause after a batch ends; 0: there is none. */
+extern uint64 log_padding_deadline(uint64 now_ms);
+
 /* Return how many writes a batch may have.  One at the reserved index would be refused. */
 extern uint32 log_padding_room(const struct raft *node);
 

@@ -17,7 +17,6 @@
 #include "workers/worker_start.h"
 #include "workers/deletion_worker.h"
 
-#include <time.h>
 #include <unistd.h>
 
 #include "access/xlog.h"
@@ -25,6 +24,7 @@
 #include "cluster/lock_conflict.h"
 #include "common/clock.h"
 #include "ipc/deletion_status.h"
+#include "portability/instr_time.h"
 #include "storage/event_history.h"
 #include "storage/ipc.h"
 #include "storage/key_quota.h"
@@ -155,13 +155,12 @@ preallocate_wal(void)
 
 /* Return a clock that runs while this process does not. */
 static int64
-idle_ms(void)
+idle_us(void)
 {
-	struct timespec cpu;
+	instr_time	now;
 
-	if (clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &cpu) != 0)
-		elog(ERROR, "could not read the CPU time: %m");
-	return (int64) monotonic_ms() - cpu.tv_sec * 1000 - cpu.tv_nsec / 1000000;
+	INSTR_TIME_SET_CURRENT(now);
+	return (int64) (INSTR_TIME_GET_MICROSEC(now) - processor_us());
 }
 
 /*
@@ -173,17 +172,19 @@ static void
 give_way(void)
 {
 	static int64 idle_before;
-	static uint64 applied_before;
+	static int64 rest_us;		/* short delays add up */
 	uint64		applied = pg_atomic_read_u64(&progress->applied_index);
-	int64		delay_ms = idle_ms() - idle_before;
 
-	/* The clocks are rounded, so one millisecond means nothing. */
-	if (applied_before != 0 && delay_ms > 1 && applied + MIN_DELETION_GAP / 2 < my_index)
-		worker_sleep((long) Min(delay_ms * REST_FACTOR, MAX_REST_MS));
+	if (idle_before != 0 && applied + MIN_DELETION_GAP / 2 < my_index)
+		rest_us += (idle_us() - idle_before) * REST_FACTOR;
+	if (rest_us >= 1000)
+	{
+		worker_sleep((long) Min(rest_us / 1000, MAX_REST_MS));
+		rest_us %= 1000;
+	}
 	check_still_wanted();
 	preallocate_wal();
-	idle_before = idle_ms();
-	applied_before = applied;
+	idle_before = idle_us();
 }
 
 static void

@@ -724,6 +724,7 @@ sleep_until_due(void)
 		due = earlier(due, read_index_deadline(now, store_election_timeout));
 	due = earlier(due, group_commit_apply_deadline());
 	due = earlier(due, log_flush_deadline());
+	due = earlier(due, log_padding_deadline(now));
 	if (standing_published() == STANDING_CATCHING_UP)
 		due = earlier(due, now + PUBLISH_MS);
 	if (worker.update.state == RAFT_LEADER)
