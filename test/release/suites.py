@@ -9,7 +9,7 @@ from counting import count_prove, count_tap
 from running import Part, output_of
 
 CLUSTER_PARTS = 3
-MUTANTS_PER_PART = 25
+MUTANTS_PER_PART = 100
 
 # pg_repack is packaged only for the distribution's version, which "assert" is built from.
 REPACK_TEST = "test/tap/083_repack.pl"
