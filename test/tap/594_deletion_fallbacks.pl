@@ -19,7 +19,13 @@ SELECT etcd('KV/Put', ARRAY[pb(1, '/large/' || i) || pb(2, repeat('x', 800000))]
 FROM generate_series(1, 3) AS i
 SQL
 
-sub sql { my ($node, $query) = @_; return $node->safe_psql('postgres', $query) }
+sub sql
+{
+	my ($node, $query) = @_;
+
+	return $node->safe_psql('postgres', $query,
+		timeout => $PostgreSQL::Test::Utils::timeout_default);
+}
 
 sub count
 {
@@ -42,14 +48,19 @@ my $deletion = IPC::Run::start([ 'psql', '-Atc', $DELETE, $follower->connstr('po
 $follower->poll_query_until('postgres',
 	q{SELECT true FROM store.cluster_data WHERE section = 'deletion.pending'})
   or die 'not scheduled';
-my $written = sql($follower, <<'SQL');
-SELECT sum(n) FROM (SELECT etcd('KV/Put', array_agg(pb(1, '/small/' || i))) AS n
-	FROM generate_series(0, 2199) AS i GROUP BY i / 100) AS batches
+my $errors = sql($follower, <<'SQL');
+SELECT encode(answer, 'escape')
+FROM (SELECT array_agg(pb(1, '/small/' || i)) AS puts
+		FROM generate_series(0, 2199) AS i GROUP BY i / 100) AS batches,
+	store_internal.etcd_calls(array_fill('KV/Put'::text, ARRAY[100]), puts,
+		array_fill(NULL::text, ARRAY[100])) AS answer
+WHERE get_byte(answer, 0) <> 0
 SQL
 $deletion->finish;
 kill 'CONT', $pid;
-is($written, 2199, 'the write at the reserved index is refused');
-is(count($follower, 'small'), $written, 'and not applied');
+like($errors, qr/\A .* revision \s of \s a \s large \s deletion .* \z/x,
+	'the write at the reserved index is refused');
+is(count($follower, 'small'), 2199, 'and not applied');
 is($deleted . count($follower, 'large'), "1\n0", 'the deletion takes its place');
 $cluster->is_verified('on all members');
 $_->stop for $cluster->nodes;
