@@ -4,6 +4,7 @@ use strict;
 use warnings;
 
 use EtcdSql;
+use Fcntl qw(F_RDLCK F_SETLEASE);
 use StoreCluster;
 use Test::More;
 
@@ -37,12 +38,19 @@ sub hold
 	return $holder;
 }
 
-sub begin_deletion
+sub request_deletion
 {
 	my ($name) = @_;
 	my $query = "SELECT etcd('KV/DeleteRange', ARRAY[pb(1, '/$name/') || pb(2, '/${name}0')])";
-	my $run = IPC::Run::start([ 'psql', '-Atc', $query, $node->connstr('postgres') ],
+
+	return IPC::Run::start([ 'psql', '-Atc', $query, $node->connstr('postgres') ],
 		'>', \my $output);
+}
+
+sub begin_deletion
+{
+	my ($name) = @_;
+	my $run = request_deletion($name);
 
 	await_sql("SELECT count(*) = 1 $WORKER AND wait_event_type = 'Lock'") or die 'no worker';
 	return $run;
@@ -110,6 +118,25 @@ $holder->quit;
 $deletion->finish;
 is_gone('large', 'and is completed later');
 is(segments_ahead(), 2, 'its worker has created the next WAL segments');
+
+# A file lease makes the worker wait when it opens the last segment, and signals that to us.
+sql(<<'SQL');
+SELECT etcd('KV/Put', array_agg(pb(1, '/large/' || i)))
+FROM generate_series(1, 2500) AS i GROUP BY i / 200
+SQL
+my $is_opening;
+local $SIG{IO} = sub { $is_opening = 1 };
+my $segment = sql(q{SELECT max(name) FROM pg_ls_waldir() WHERE length(name) = 24});
+open(my $leased, '<', $node->data_dir . "/pg_wal/$segment") or die "$segment: $!";
+fcntl($leased, F_SETLEASE, F_RDLCK) or die "could not lease $segment: $!";
+$deletion = request_deletion('large');
+StoreCluster::poll('the worker', sub { $is_opening });
+my $error = ($node->psql('postgres', q{SET statement_timeout = '1s'; CHECKPOINT}))[2];
+close $leased;
+like($error, qr/statement \s timeout/x, 'no checkpoint passes a segment that is being created');
+$deletion->finish;
+is($node->psql('postgres', 'CHECKPOINT', timeout => $PostgreSQL::Test::Utils::timeout_default), 0,
+	'but afterwards');
 
 # 40 MB behind 2,100 small keys need a larger gap than the smallest, of 2,048 entries.
 my $before = sql(<<'SQL');
