@@ -1,28 +1,31 @@
 -- The trigger functions that recreate policies and indexes from a dump; see dumps.sql.
 
--- A restore runs while the workers start, and locks the tables in the order of its rows.  Waiting
--- for one while holding another could deadlock, and the error would discard all policies.
-CREATE OR REPLACE FUNCTION store_internal.lock_policy_tables()
+-- A session that waits for these locks blocks all readers and workers behind it, so wait in short
+-- turns.  Also, a restore runs while the workers start, and locks the tables in the order of its
+-- rows.  Waiting for one while holding another could deadlock, which would discard all policies.
+CREATE OR REPLACE FUNCTION store_internal.lock_policy_tables(
+	tables text[] DEFAULT '{resources, events, keys, key_events, raft_state}',
+	deadline timestamptz DEFAULT 'infinity')
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 SET lock_timeout = '50ms'
 AS $$
 BEGIN
-	LOOP
+	WHILE clock_timestamp() < deadline LOOP
 		BEGIN
-			LOCK ONLY store.resources, ONLY store.events, ONLY store.keys, ONLY store.key_events,
-				ONLY store.raft_state;
+			EXECUTE (SELECT 'LOCK ' || string_agg(format('ONLY store.%I', tab), ', ')
+				FROM unnest(tables) AS tab);
 			RETURN;
 		EXCEPTION
 			WHEN lock_not_available THEN
-				PERFORM pg_sleep(0.05);
+				PERFORM pg_sleep(0.1);
 		END;
 	END LOOP;
 END
 $$;
 COMMENT ON FUNCTION store_internal.lock_policy_tables IS
-	'lock all tables that have the policies of grants, or none while waiting';
+	'lock tables that have the policies of grants, or none while waiting and after the deadline';
 
 CREATE OR REPLACE FUNCTION store_internal.restore_policy()
 RETURNS trigger

@@ -12,6 +12,9 @@ SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
 	policy name := verb || '_' || substr(md5(condition), 1, 16);
+	tables text[] := CASE WHEN keys THEN '{keys, key_events}'::text[]
+		WHEN verb IN ('read', 'write') THEN '{resources, events}'::text[]
+		ELSE '{raft_state}' END;
 	tab text;
 	before regrole[];
 	others text;
@@ -19,10 +22,10 @@ BEGIN
 	IF role IS NULL THEN
 		RAISE 'argument "role" must not be null' USING ERRCODE = 'null_value_not_allowed';
 	END IF;
-	FOREACH tab IN ARRAY CASE WHEN keys THEN '{keys, key_events}'::text[]
-		WHEN verb IN ('read', 'write') THEN '{resources, events}'::text[]
-		ELSE '{raft_state}' END
-	LOOP
+	-- Let open transactions finish, but not for so long that one could prevent a revocation.
+	PERFORM store_internal.lock_policy_tables(tables, clock_timestamp()
+		+ least(nullif(current_setting('lock_timeout')::interval, '0'), '10 s'));
+	FOREACH tab IN ARRAY tables LOOP
 		-- two grants at a time must not forget each other
 		EXECUTE format('LOCK TABLE store.%I IN ACCESS EXCLUSIVE MODE', tab);
 		before := (SELECT polroles FROM pg_policy

@@ -11,9 +11,10 @@
  *
  * The launcher does this, because it has no tables to wait for.
  *
- * Only a session that holds a lock is ended, never one that waits for it in front
+ * The session that holds a lock is ended, and not one that waits for it in front
  * of our worker: an ALTER TABLE behind an idle reader is in the way, too, but will
- * be through as soon as the reader has gone.
+ * be through as soon as the reader has gone.  The exception is a holder that awaits
+ * its own write, which would take effect although the rest of its transaction fails.
  *
  * Copyright (c) 2026, store contributors
  *
@@ -30,6 +31,7 @@
 #include "ipc/copy_status.h"
 #include "common/stats.h"
 #include "ipc/node_status.h"
+#include "ipc/request.h"
 #include "storage/lmgr.h"
 #include "storage/lock.h"
 #include "storage/proc.h"
@@ -175,6 +177,15 @@ find_wanted(const LockData *locks, int waiter)
 	return NULL;
 }
 
+/* Tell whether another process has requested the same lock in a conflicting mode. */
+static bool
+is_rival(const LockInstanceData *lock, const LockInstanceData *wanted)
+{
+	return lock->pid != wanted->pid && lock->waitLockMode != NoLock &&
+		is_same_lock(&lock->locktag, &wanted->locktag) &&
+		DoLockModesConflict(lock->waitLockMode, wanted->waitLockMode);
+}
+
 /*
  * Add who holds the lock a process waits for, or what a conflicting request
  * before it waits for.
@@ -194,9 +205,7 @@ find_blockers(const LockData *locks, int waiter, List *pids)
 	{
 		const LockInstanceData *lock = &locks->locks[i];
 
-		if (lock->pid != waiter && lock->waitLockMode != NoLock &&
-			is_same_lock(&lock->locktag, &wanted->locktag) &&
-			DoLockModesConflict(lock->waitLockMode, wanted->waitLockMode))
+		if (is_rival(lock, wanted))
 			pids = find_holders(locks, &lock->locktag, lock->waitLockMode, lock->pid, pids);
 	}
 	return pids;
@@ -269,14 +278,49 @@ has_waited(WorkerKind kind, int limit_ms)
 	return since != 0 && TimestampDifferenceExceeds(since, GetCurrentTimestamp(), limit_ms);
 }
 
+/* Return the sessions whose requests for a lock keep a worker from it. */
+static List *
+find_rivals(const LockData *locks, int worker)
+{
+	const LockInstanceData *wanted = find_wanted(locks, worker);
+	List	   *pids = NIL;
+
+	for (int i = 0; i < locks->nelements; i++)
+	{
+		const LockInstanceData *lock = &locks->locks[i];
+
+		if (is_rival(lock, wanted) && !is_of_store(lock->pid))
+			pids = list_append_unique_int(pids, lock->leaderPid);
+	}
+	return pids;
+}
+
+static void
+unblock(int worker)
+{
+	const LockData *locks = GetLockStatusData();
+	List	   *holders = find_blockers(locks, worker, NIL);
+	List	   *rivals = NIL;
+	ListCell   *cell;
+
+	foreach(cell, holders)
+	{
+		if (rivals == NIL && request_is_in_flight(lfirst_int(cell)))
+			rivals = find_rivals(locks, worker);
+	}
+	if (rivals != NIL)
+		stop_all(rivals, END_BLOCKS_WRITER);
+	else
+		stop_all(holders, END_BLOCKS_WORKER);
+}
+
 void
 lock_conflict_tend(void)
 {
 	for (int i = 0; i < lengthof(workers); i++)
 	{
 		if (has_waited(workers[i].kind, store_max_apply_delay))
-			stop_all(find_blockers(GetLockStatusData(), status_worker_pid(workers[i].kind), NIL),
-					 END_BLOCKS_WORKER);
+			unblock(status_worker_pid(workers[i].kind));
 	}
 }
 

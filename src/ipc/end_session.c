@@ -43,6 +43,11 @@ static const struct
 		"The session held a lock on the store's tables that a worker of the store had been waiting for longer than store.max_apply_delay.",
 		"Keep read transactions short, and do not lock the store's tables."
 	},
+	[END_BLOCKS_WRITER] = {
+		"The statement waited for a lock of a transaction that writes to the store, and blocked "
+		"that write for longer than store.max_apply_delay.",
+		"Repeat the statement."
+	},
 	[END_BLOCKS_CLEANING] = {
 		"The session kept the store from emptying tables of its history or log, which had grown far beyond their limit.",
 		"Read in short transactions, or raise store.history_size."

@@ -31,6 +31,7 @@
 #include "storage/ipc.h"
 #include "storage/latch.h"
 #include "storage/proc.h"
+#include "storage/procarray.h"
 #include "storage/spin.h"
 #include "utils/timestamp.h"
 
@@ -723,6 +724,22 @@ request_count(uint32 *n_waiting, uint32 *n_answers)
 		*n_answers += (slot->phase == REQUEST_ANSWERED);
 		SpinLockRelease(&slot->mutex);
 	}
+}
+
+bool
+request_is_in_flight(int pid)
+{
+	PGPROC	   *proc = BackendPidGetProc(pid);
+	RequestSlot *slot;
+	bool		is_claimed;
+
+	if (proc == NULL || GetNumberFromPGProc(proc) >= MaxBackends)
+		return false;
+	slot = &shared->slots[GetNumberFromPGProc(proc)];
+	SpinLockAcquire(&slot->mutex);
+	is_claimed = (slot->sequence != 0 && slot->phase == REQUEST_CLAIMED);
+	SpinLockRelease(&slot->mutex);
+	return is_claimed;
 }
 
 bool

@@ -144,6 +144,9 @@ extern void request_check_write(const Answer *answer);
 pg_noreturn extern void request_raise_unavailable(const char *why);
 extern char *request_timed_out(void);
 
+/* Tell whether a process awaits a request that may take effect even if it is canceled. */
+extern bool request_is_in_flight(int pid);
+
 /* Count the slots in use, and those that hold an answer; for display. */
 extern void request_count(uint32 *n_waiting, uint32 *n_answers);
 

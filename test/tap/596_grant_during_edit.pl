@@ -1,0 +1,79 @@
+# A grant, or another statement that locks the tables, does not break an open edit transaction.
+
+use strict;
+use warnings;
+
+use IPC::Run;
+use StoreCluster;
+use Test::More;
+
+my $node = StoreCluster->server('node', conf => "fsync = off\nstore.max_apply_delay = 500ms\n");
+my $n_edits = 0;
+
+sub sql { my ($query) = @_; return $node->safe_psql('postgres', $query) }
+
+sub begin_edit
+{
+	my $editor = $node->background_psql('postgres', on_error_stop => 0);
+
+	$n_edits++;
+	$editor->query_safe(<<"SQL");
+BEGIN;
+INSERT INTO audit VALUES ($n_edits);
+UPDATE store.writable_resources SET object = jsonb_set(object, '{data}', '{"n": "$n_edits"}');
+SQL
+	return $editor;
+}
+
+sub commits
+{
+	my ($editor, $title) = @_;
+
+	$editor->query('COMMIT');
+	$editor->quit;
+	return is(sql(q{SELECT object #>> '{data,n}', (SELECT max(n) FROM audit) FROM store.resources}),
+		"$n_edits|$n_edits", $title);
+}
+
+# Start a statement, and return once it waits in this way.
+sub start_waiting
+{
+	my ($statement, $wait) = @_;
+	my $job = { output => '' };
+
+	$job->{run} = IPC::Run::start([ 'psql', '-qAtc', $statement, $node->connstr('postgres') ],
+		'&>', \$job->{output});
+	$node->poll_query_until('postgres', "SELECT count(*) = 1 FROM pg_stat_activity WHERE $wait")
+	  or die "never true: $wait";
+	return $job;
+}
+
+sub output_of { my ($job) = @_; $job->{run}->finish; return $job->{output} =~ s/\s+\z//rx }
+
+sql('CREATE EXTENSION store; CREATE ROLE viewer; CREATE TABLE audit (n int)');
+sql('SELECT store.put(' . StoreCluster::configmap('settings', 0) . ')');
+
+my $editor = begin_edit();
+my $job = start_waiting(q{SELECT store.grant_read('viewer')}, q{wait_event = 'PgSleep'});
+is(sql(q{SELECT store.get('ConfigMap', 'settings', 'default')->>'kind'}), 'ConfigMap',
+	'others read while a grant waits for a transaction');
+commits($editor, 'which commits to the store and to its own table');
+is(output_of($job), '', 'and then the grant succeeds');
+
+$editor = begin_edit();
+$job = start_waiting('BEGIN; LOCK store.resources; COMMIT', q{wait_event_type = 'Lock'});
+commits($editor, 'a commit is not canceled for a statement that waits for it');
+like(output_of($job), qr/blocked \s that \s write .* Repeat \s the \s statement/sx,
+	'that statement is, and is told why');
+
+$editor = begin_edit();
+$job = start_waiting(q{SELECT store.revoke_read('viewer')}, q{wait_event = 'PgSleep'});
+StoreCluster::poll('the revocation', sub {
+	sql('SELECT store.put(' . StoreCluster::configmap('other', 1) . ')');
+	$job->{run}->pump_nb;
+	!$job->{run}->pumpable;
+});
+is(output_of($job), '', 'a transaction that stays open does not prevent a revocation');
+$editor->{run}->kill_kill;
+
+done_testing();
