@@ -56,6 +56,12 @@ store_channel(PG_FUNCTION_ARGS)
 		.namespace = api_optional_text(fcinfo, 2)
 	};
 
+	if (scope.api_group != NULL &&
+		(strchr(scope.api_group, '/') != NULL || strcmp(scope.api_group, "v1") == 0))
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("\"%s\" is an API version, not an API group", scope.api_group),
+				 errhint("Use the part before the slash, or '' for the core group.")));
 	if (origin != NULL && strcmp(origin, SQL_ORIGIN) == 0)
 		scope.sources = SOURCE_SQL;
 	else

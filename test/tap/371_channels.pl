@@ -254,6 +254,8 @@ sub check_refusals
 	  for 'store/sql:*:*', 'store/sql:*:*:a-long-namespace', 'store/sql:*:*#short';
 	is($superuser->query(q{SELECT store.channel(origin => '/a', all_origins => true)})->{sqlstate},
 		'22023', 'one origin and all origins exclude each other');
+	is($superuser->query("SELECT store.channel('$_')")->{sqlstate}, '22023', "$_ is no API group")
+	  for 'v1', 'apps/v1';
 
 	my $channel = channel($own);
 	like($tenant->query(qq{LISTEN "store.$KIND/key"})->{text}, qr{listen to "\Q$channel\E/key"},
