@@ -225,6 +225,7 @@ static const EtcdMethod methods[] = {
 
 	/* For storectl. */
 	{"Quota/QuotaList", NULL, authorize_reader, etcd_quota_list},
+	{"Deletion/AwaitDeletion", decode_range, authorize_range, etcd_await_deletion},
 
 	/* For store.import(). */
 	{"Import/Note", NULL, authorize_all, etcd_note_import},

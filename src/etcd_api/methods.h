@@ -26,6 +26,7 @@ extern void etcd_continue(EtcdCall *call);
 
 /* postponed.c */
 extern EtcdExecute etcd_deletion_outcome;
+extern EtcdExecute etcd_await_deletion;
 
 /* Do as call_write() with a request that may delete many keys, if call->may_take_long. */
 extern const EtcdError *call_delete(EtcdCall *call, KeyMethod method);

@@ -62,6 +62,17 @@ etcd_deletion_outcome(EtcdCall *call, StringInfo buf)
 	return NULL;
 }
 
+/* Reads still return keys that are being deleted, so whoever checks a range first waits here. */
+const EtcdError *
+etcd_await_deletion(EtcdCall *call, StringInfo buf)
+{
+	KeyStore   *keys = etcd_open_view(call->view, true);
+
+	call->awaited_index = large_deletion_threatens(keys, call->view->snapshot,
+												   &call->decoded.range.range);
+	return NULL;
+}
+
 static void
 answer_with_marker(EtcdCall *call)
 {

@@ -241,6 +241,31 @@ large_deletion_expires_lease(int64 id)
 		scope.lease == id;
 }
 
+uint64
+large_deletion_threatens(KeyStore *keys, Snapshot snapshot, const KeyRange *range)
+{
+	ProtobufField fields[N_PENDING_FIELDS];
+	Bytes		value;
+	Scope		scope;
+	KeyRange	span;
+	ListCell   *lc;
+
+	if (!cluster_data_get(snapshot, PENDING_SECTION, no_name, &value) ||
+		!protobuf_read(value.data, value.length, fields, lengthof(fields)) ||
+		!find_scope(fields[PB_METHOD].value, field_bytes(&fields[PB_REQUEST]), &scope))
+		return 0;
+	if (scope.lease != 0 && key_store_span_lease(keys, scope.lease, &span))
+		scope.deleted = list_make1(&span);
+	foreach(lc, scope.deleted)
+	{
+		const KeyRange *deleted = lfirst(lc);
+
+		if (key_range_contains(deleted, range->key) || key_range_contains(range, deleted->key))
+			return fields[PB_INDEX].value;
+	}
+	return 0;
+}
+
 void
 large_deletion_forget_applied(uint64 index)
 {

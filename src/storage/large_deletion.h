@@ -52,6 +52,9 @@ extern bool large_deletion_after(Snapshot snapshot, int64 index, LargeDeletion *
 /* Tell whether the pending deletion is the expiry of this lease. */
 extern bool large_deletion_expires_lease(int64 id);
 
+/* Return the reserved index of the pending deletion if it may delete keys of a range, or 0. */
+extern uint64 large_deletion_threatens(KeyStore *keys, Snapshot snapshot, const KeyRange *range);
+
 /* The remaining functions are for the state machine only. */
 
 /* Read which deletion is pending. */

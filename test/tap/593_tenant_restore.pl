@@ -4,6 +4,7 @@ use strict;
 use warnings;
 
 use FindBin;
+use IPC::Run;
 use KeyObjects;
 use PostgreSQL::Test::Utils;
 use StoreCluster;
@@ -11,7 +12,7 @@ use Storectl qw(capture storectl succeeds fails);
 use StorectlGuards qw(refuses answer keys_of files);
 use Test::More;
 
-my $node = StoreCluster->server('node', conf => 'fsync = off');
+my $node = StoreCluster->server('node', conf => "fsync = off\nstore.max_apply_delay = 10min");
 my $directory = PostgreSQL::Test::Utils::tempdir();
 my ($own, $full) = map { "$directory/$_.snapshot" } qw(blue full);
 my @admin = ('--dsn', $node->connstr('postgres'));
@@ -118,7 +119,10 @@ refuses(\&everything, [ @restore, $own, '-y' ], 1, qr/exceed \s the \s quota/x,
 sql(q{SELECT store.set_quota('/blue/', 153), store.set_quota('/blue/configmaps/', NULL, '50')});
 refuses(\&everything, [ @restore, $own, '-y' ], 1, qr{quota \s of \s /blue/configmaps/}x,
 	'or exceeds a nested quota');
-sql(q{SELECT store.remove_quota('/blue/configmaps/')});
+sql(q{SELECT store.remove_quota('/blue/configmaps/'), store.set_quota('/', 1)});
+like(join(' ', storectl(@restore, $own, '-y')), qr/^1 .* partly \s restored .* A \s quota/sx,
+	'a restore that stops halfway says so');
+sql(q{SELECT store.remove_quota('/')});
 like(answer([ @restore, $own ], 'y', sub { sql(q{SELECT put('/blue/many/1', 'x')}) }),
 	qr/1 \s keys \s were \s changed .* Stop/sx, 'a concurrent write is reported');
 succeeds([ @restore, $own, '-y' ], 'the repeated command');
@@ -196,9 +200,11 @@ succeeds([ @restore, '-y', $kept ], 'a rollback that fails leaves a file');
 is(blue(), $durable, 'that finishes it');
 unlink $kept;
 damage();
-($kept) = (storectl(@restore, '-y', '--at', $then))[2] =~ /(\S+ [.] snapshot)/x;
+my (undef, $summary, $progress) = storectl(@restore, '-y', '--at', $then);
+($kept) = $progress =~ /(\S+ [.] snapshot)/x;
 ok($kept && !-e $kept, 'a tenant is rolled back to a time, and no file remains');
 is(blue(), $durable, 'without the keys whose lease has ended');
+like($summary, qr/except \s for \s 1 \s keys/x, 'as its last line says');
 
 damage();
 sql(q{SELECT put('/blue/events/shop/late', object('Event', 'shop', 'late'))});
@@ -207,10 +213,51 @@ $node->reload;
 $node->poll_query_until('postgres',
 	q{SELECT compacted_revision >= (SELECT max(mod_revision) FROM store.keys) FROM store.status})
   or die 'no compaction';
-my ($status, undef, $errors) = storectl(@restore, '-y', '--at', $then);
+(my $status, $summary, my $errors) = storectl(@restore, '-y', '--at', $then);
 like("$status $errors", qr/^0 \s warning: \s only \s retained .* Event/x, 'and to a retained one');
 is( keys_of($node, '^/blue/(con|plain|ev)') =~ s/[|] [{] .*//grx,
 	"/blue/configmaps/shop/a\n/blue/events/shop/late\n/blue/plain|a longer value",
 	'which leaves alone what is not retained');
+like($summary, qr/^the \s retained \s objects/x, 'and claims no more');
+
+# A large deletion is held up while its client leaves, and a restore begins.
+sub restore_during
+{
+	my ($title, $call) = @_;
+	my $holder = $node->background_psql('postgres');
+	my $count = q{SELECT count(*) = 1 FROM pg_stat_activity WHERE };
+
+	$holder->query_safe(q{SET allow_system_table_mods = on; BEGIN;
+		SELECT FROM store.keys WHERE key = '/large/part/1' FOR SHARE});
+	my $client = IPC::Run::start([ 'psql', '-qc', "SELECT $call", $node->connstr('postgres') ]);
+	$node->poll_query_until('postgres',
+		$count . q{backend_type = 'store deletion worker' AND wait_event_type = 'Lock'})
+	  or die 'no deletion';
+	$client->kill_kill;
+	succeeds([ @restore, '-y', $own ], "a neighbor is restored during $title");
+	my $run = IPC::Run::start([ qw(storectl snapshot restore -y --prefix /large/),
+		"$directory/large", @admin ], '&>', \my $output);
+	StoreCluster::poll('the restore', sub {
+		$run->pump_nb;
+		!$run->pumpable
+		  || sql($count . q{wait_event_type = 'Extension' AND query LIKE '%Await%'}) eq 't';
+	});
+	$holder->quit;
+	ok($run->finish, 'and the tenant itself') or diag($output);
+	$node->poll_query_until('postgres',
+		q{SELECT count(*) = 0 FROM store.cluster_data WHERE section = 'deletion.pending'});
+	return is(sql(q{SELECT count(*) FROM store.keys WHERE key LIKE '/large/%'}), 3, 'for good');
+}
+
+sql(<<'SQL');
+SELECT etcd('Lease/LeaseGrant', ARRAY[pb(1, 9999) || pb(2, 20)]);
+SELECT etcd('KV/Put', ARRAY[pb(1, '/large/part/' || i) || pb(2, repeat('x', 800000)) || pb(3, 20)])
+FROM generate_series(1, 3) AS i
+SQL
+succeeds([ qw(snapshot save --prefix /large/), "$directory/large", @admin ], 'a large tenant');
+restore_during("the deletion of $_->[0]",
+	"etcd('KV/DeleteRange', ARRAY[pb(1, '$_->[0]') || pb(2, '$_->[1]')])")
+  for [ '/l', '/m' ], [ '/large/part/', '/large/part0' ];
+restore_during('the end of a lease', q{etcd('Lease/LeaseRevoke', ARRAY[pb(1, 20)])});
 
 done_testing();

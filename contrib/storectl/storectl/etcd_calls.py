@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from storectl.database import Session
 from storectl.etcd import MIRROR_RECORDS, shown, status_error
-from storectl.etcd_messages import Message, classes_of
+from storectl.etcd_messages import Message, classes_of, prefix_end
 
 RETRYABLE_CODES = (4, 14)  # DEADLINE_EXCEEDED and UNAVAILABLE
 SQL_ERROR = 255  # in place of a status code; an SQLSTATE and a message follow
@@ -37,6 +37,8 @@ def decode(method: str, answer: bytes) -> Message:
     if "permission denied" in text:
         records = f'"{shown(MIRROR_RECORDS)}PREFIX"'
         error.hint = f"Grant write-keys on the prefix. A mirror also needs it on {records}."
+    elif "database space exceeded" in text:
+        error.hint = 'A quota or the disk is full; see "storectl quota list" and "storectl status".'
     raise error
 
 
@@ -45,6 +47,12 @@ def call(session: Session, method: str, /, **fields: object) -> Message:
     request = classes_of(method)[0](**fields).SerializeToString()
     query = "SELECT store_internal.etcd_call(%s, %s)"
     return decode(method, bytes(session.value(query, method, request)))
+
+
+def await_deletion(session: Session, prefix: bytes) -> None:
+    """A large deletion commits even if its client has left.  Until then, reads return its keys."""
+    if session.version() not in ("0.1", "0.2"):
+        call(session, "Deletion/AwaitDeletion", key=prefix or b"\0", range_end=prefix_end(prefix))
 
 
 class EtcdCalls:

@@ -134,7 +134,8 @@ def save(options: Namespace) -> Exit:
     if not is_dated:
         backup_files.existing(path)  # to fail early
     elif options.keep < 1 or not path.is_dir():
-        raise CommandError("--keep needs a positive count and a directory", code=Exit.USAGE)
+        message = "--keep needs a positive count and an existing directory"
+        raise CommandError(message, code=Exit.USAGE)
     if options.prefix and options.history:
         raise CommandError("the snapshot of a prefix cannot have the history", code=Exit.USAGE)
     session = connect(options)

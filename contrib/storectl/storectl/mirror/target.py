@@ -18,7 +18,7 @@ from typing import NamedTuple
 from storectl.database import Session
 from storectl.errors import CommandError
 from storectl.etcd import MIRROR_RECORDS, shown
-from storectl.etcd_calls import EtcdCalls, decode
+from storectl.etcd_calls import EtcdCalls, await_deletion, decode
 from storectl.etcd_messages import COMPARE_VALUE, Message, delete, pb, prefix_end, put
 
 BATCH_OPS = 120
@@ -99,6 +99,7 @@ class Target(EtcdCalls):
 
     def contents(self, start: bytes = b"", end: bytes = b"") -> dict[bytes, Stored]:
         """Return the copy, or a range of it."""
+        await_deletion(self.session, self.prefix)
         with self.session.connection.cursor() as cursor:
             cursor.execute(
                 "SELECT key, sha256(value), mod_revision, lease FROM store.keys"

@@ -17,7 +17,7 @@ from typing import NamedTuple
 from storectl.database import Session, connect
 from storectl.errors import CommandError, Exit
 from storectl.etcd import shown
-from storectl.etcd_calls import EtcdCalls, call, decode
+from storectl.etcd_calls import EtcdCalls, await_deletion, call, decode
 from storectl.etcd_messages import Message, delete, pb, put
 from storectl.output import Table, confirm, progress, report, warn
 from storectl.snapshot_file import SnapshotFile
@@ -45,6 +45,7 @@ class Plan:
     wanted: dict[bytes, State]
     live: dict[bytes, State]
     choices: list[leases.Choice] = field(default_factory=list)
+    n_skipped: int = 0
 
     def action(self, key: bytes) -> str:
         if key not in self.wanted:
@@ -61,6 +62,7 @@ class Plan:
 
 
 def read_live(session: Session, scope: Scope) -> dict[bytes, State]:
+    await_deletion(session, scope.prefix)
     sources.check_readable(session, scope.prefix)
     with session.connection.cursor() as cursor:
         cursor.execute(LIVE, scope.arguments())
@@ -76,8 +78,9 @@ def make_plan(session: Session, file: SnapshotFile, scope: Scope) -> Plan:
             digest = hashlib.sha256(record.value).digest()
             wanted[record.key] = State(digest, len(record.value), record.lease)
     if not wanted:
-        message = f"no key has the prefix {shown(scope.prefix)} there; nothing was changed"
-        raise CommandError(message, "To delete the tenant, use etcdctl del --prefix.")
+        what = "no key" if scope.origin is None else "no retained object"
+        message = f"{what} has the prefix {shown(scope.prefix)} there; nothing was changed"
+        raise CommandError(message, "Check the prefix, or choose another snapshot or time.")
 
     live = read_live(session, scope)
     used = {state.lease for state in live.values()}
@@ -93,7 +96,7 @@ def make_plan(session: Session, file: SnapshotFile, scope: Scope) -> Plan:
     }
     if len(kept) < len(wanted):
         progress(f"skipping {len(wanted) - len(kept)} keys whose leases have ended")
-    return Plan(kept, live, [choice for choice in choices.values() if choice])
+    return Plan(kept, live, [*filter(None, choices.values())], len(wanted) - len(kept))
 
 
 def describe(plan: Plan, prefix: bytes) -> str:
@@ -217,6 +220,24 @@ def kept_unless_done(spool: Path, *, is_needed: bool) -> Iterator[None]:
         kept.unlink()
 
 
+@contextmanager
+def partial_unless_done(prefix: bytes) -> Iterator[None]:
+    try:
+        yield
+    except BaseException:
+        warn(f"{shown(prefix)} may be partly restored; repeat the restore before you use it")
+        raise
+
+
+def conclusion(plan: Plan, scope: Scope, revision: int) -> str:
+    prefix = shown(scope.prefix)
+    subject = f"{prefix} is as it was"
+    if scope.origin is not None:
+        subject = f"the retained objects of {prefix} are as they were"
+    rest = f", except for {plan.n_skipped} keys whose leases have ended" if plan.n_skipped else ""
+    return f"{subject} at revision {revision}{rest}"
+
+
 def run(options: Namespace) -> Exit:
     prefix: bytes = options.prefix
     with ExitStack() as stack:
@@ -243,7 +264,8 @@ def run(options: Namespace) -> Exit:
                 kept_unless_done(path, is_needed=options.file is None and scope.origin is None),
                 leases.kept_alive(connect(options), plan.choices),
             ):
-                write(session, plan, file, prefix)
+                with partial_unless_done(prefix):
+                    write(session, plan, file, prefix)
                 check_result(session, plan, scope)
-    report(options, result, f"{shown(prefix)} is as it was at revision {file.revision}")
+    report(options, result, conclusion(plan, scope, file.revision))
     return Exit.OK
