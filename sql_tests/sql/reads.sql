@@ -24,6 +24,9 @@ SELECT store.get('widgets', 'a', 'one', 'example.com/v1');
 -- list: in the order of keys, byte by byte
 SELECT o#>>'{metadata,namespace}' AS namespace, o#>>'{metadata,name}' AS name
 FROM store.list('Widget', api_version => 'example.com/v1') WITH ORDINALITY l(o, n) ORDER BY n;
+SELECT o#>>'{metadata,namespace}' AS namespace, o#>>'{metadata,name}' AS name
+FROM store.list('Widget', api_version => 'example.com/v1', label_selector => 'app!=b')
+	WITH ORDINALITY l(o, n) ORDER BY n;
 SELECT o#>>'{metadata,name}' AS name
 FROM store.list('Widget', 'two', 'example.com/v1') WITH ORDINALITY l(o, n) ORDER BY n;
 SELECT count(*) FROM store.list('Widget', api_version => 'v1');
