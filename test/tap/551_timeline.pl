@@ -90,6 +90,11 @@ is(changes(@night, '--all'), 'a a e tls shop c db', '--all');
 is(changes(@night, '-A', '--kind', 'svc,ns,events'), 'e b shop', '-A and --kind');
 is(changes(@night, qw(-A -l app=web)), 'tls c', '-l keeps objects whose labels are encrypted');
 is(changes(qw(-n shop --origin /r --until), $night[1]), 'web-1 tls', '--origin and --until');
+is(changes(qw(-n shop --origin /r/ --until), $night[1]), 'web-1 tls', 'an origin as a prefix');
+like((storectl(qw(get pod,secret -n shop --origin /r/)))[1], qr/tls/, 'also for get');
+like((storectl(qw(undelete pod/a -n shop --origin /r/ -o yaml)))[1], qr/kind: Pod/, 'for undo');
+storectl(qw(grant guest read --create --origin /r/));
+like(history(qw(guest pod/a -n shop --origin /r)), qr/^0\n.*DELETED/s, 'and for grant');
 is(changes(@night, qw(--limit 2)), 'c db incomplete', '--limit keeps the newest writes');
 
 like(history('oncall', qw(-n shop --all --html), $file), qr/^0\nWrote /, '--html');

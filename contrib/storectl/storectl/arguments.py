@@ -25,6 +25,11 @@ def add_common(parser: ArgumentParser, *, connects: bool = True) -> None:
         )
 
 
+def origin(text: str) -> str:
+    """Accept an origin's key prefix too.  API servers and mirrors drop its final slashes."""
+    return text.rstrip("/")
+
+
 def add_write_options(parser: ArgumentParser) -> None:
     add = parser.add_argument
     add("--dry-run", nargs="?", choices=DRY_RUN, const="client", default="none", help="no writes")

@@ -5,6 +5,7 @@ from argparse import ArgumentParser, Namespace
 from dataclasses import dataclass
 from functools import cached_property
 
+from storectl import arguments
 from storectl.database import Session
 from storectl.errors import CommandError, Exit
 from storectl.manifest.kinds import Catalog, Kind, plural
@@ -51,7 +52,8 @@ class Target:
 def add_target(parser: ArgumentParser) -> None:
     parser.add_argument("target", metavar="TYPE/NAME")
     parser.add_argument("-n", "--namespace", default="default", help='(default: "default")')
-    parser.add_argument("--origin", help='the etcd prefix of an API server, or "sql"')
+    text = 'the etcd prefix of an API server, or "sql"'
+    parser.add_argument("--origin", type=arguments.origin, help=text)
 
 
 def resolve_target(session: Session, options: Namespace) -> Target:
@@ -76,9 +78,9 @@ def has_origin_rules(session: Session) -> bool:
 
 
 def revision_at(session: Session, time: str | None, kind: str | None, origin: str) -> int:
-    arguments = [time, kind, origin][: 3 if has_origin_rules(session) else 2]
-    places = ", ".join(["%s"] * len(arguments))
-    return int(session.value(f"SELECT store.revision_at({places})", *arguments))
+    values = [time, kind, origin][: 3 if has_origin_rules(session) else 2]
+    places = ", ".join(["%s"] * len(values))
+    return int(session.value(f"SELECT store.revision_at({places})", *values))
 
 
 def objects_at(session: Session) -> str:

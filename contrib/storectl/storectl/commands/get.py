@@ -35,7 +35,8 @@ def configure(parser: ArgumentParser) -> None:
     add("-o", "--output", choices=("yaml", "json", "name", "wide"), help="(default: a table)")
     add("-w", "--watch", action="store_true", help="after listing, print each change")
     add("--output-watch-events", action="store_true", help="show the type of each change")
-    add("--origin", help='only objects of "sql", or of the API server with this etcd prefix')
+    text = 'only objects of "sql", or of the API server with this etcd prefix'
+    add("--origin", type=arguments.origin, help=text)
     add("--ignore-not-found", action="store_true", help="succeed if a named object is missing")
     add("--no-headers", action="store_true", help="omit the header of tables")
     add("--show-labels", action="store_true", help="add a column of labels")

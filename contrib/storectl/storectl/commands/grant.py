@@ -66,7 +66,8 @@ def configure(parser: ArgumentParser) -> None:
     add("--kind", help="only this kind")
     add("-n", "--namespace", help='only this namespace; "" means cluster-scoped objects')
     origin = parser.add_mutually_exclusive_group().add_argument
-    origin("--origin", help="the objects of the API server with this etcd prefix")
+    text = "the objects of the API server with this etcd prefix"
+    origin("--origin", type=arguments.origin, help=text)
     origin("--any-origin", action="store_true", help="the objects of all API servers")
     add("--prefix", "--key", dest="key", type=os.fsencode, help="only keys with this prefix")
     end = parser.add_mutually_exclusive_group().add_argument

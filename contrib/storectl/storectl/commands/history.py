@@ -72,7 +72,8 @@ def configure(parser: ArgumentParser) -> None:
     add("target", metavar="TYPE/NAME", nargs="?")
     add("-n", "--namespace", default="default", help='(default: "default")')
     add("-A", "--all-namespaces", action="store_true", help="also cluster-scoped objects")
-    add("--origin", help='the etcd prefix of an API server or a mirror, or "sql"')
+    origin = 'the etcd prefix of an API server or a mirror, or "sql"'
+    add("--origin", type=arguments.origin, help=origin)
     add("--kind", action="append", metavar="TYPE,...", help="only objects of these types")
     add("-l", "--selector", help="only objects with these labels before or after a change")
     add("--since", metavar="TIME", help=f"{TIME_HELP} (default: the whole history)")
