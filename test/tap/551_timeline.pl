@@ -91,7 +91,7 @@ is(changes(@night, '-A', '--kind', 'svc,ns,events'), 'e b shop', '-A and --kind'
 is(changes(@night, qw(-A -l app=web)), 'tls c', '-l keeps objects whose labels are encrypted');
 is(changes(qw(-n shop --origin /r --until), $night[1]), 'web-1 tls', '--origin and --until');
 is(changes(qw(-n shop --origin /r/ --until), $night[1]), 'web-1 tls', 'an origin as a prefix');
-like((storectl(qw(get pod,secret -n shop --origin /r/)))[1], qr/tls/, 'also for get');
+like((storectl(qw(get secret -n shop --origin /r/)))[1], qr/tls/, 'also for get');
 like((storectl(qw(undelete pod/a -n shop --origin /r/ -o yaml)))[1], qr/kind: Pod/, 'for undo');
 storectl(qw(grant guest read --create --origin /r/));
 like(history(qw(guest pod/a -n shop --origin /r)), qr/^0\n.*DELETED/s, 'and for grant');
@@ -151,5 +151,9 @@ like(
 	qr/Set web-1 deleted\n.*"\/r": Job: only since .*other kinds: for the whole period$/s,
 	'a rule for all kinds but some');
 like(history(qw(oncall sets/web-1 -n shop --origin /r)), qr/^0\n.*DELETED/s, 'also for one object');
+my @set = (qw(oncall sets/web-1 -n shop --since), $later[1]);
+like(history(@set), qr/^0\n.*DELETED/s, 'whose origin need not be named');
+like(history(@set[ 0 .. 4 ], '1d'), qr{^1\n.*"/r": .*before the retained.*Omit --since}s,
+	'an earlier time is refused');
 
 done_testing();

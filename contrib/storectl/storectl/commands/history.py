@@ -19,10 +19,11 @@ from itertools import groupby
 from operator import itemgetter
 from pathlib import Path
 
+import psycopg2
 from psycopg2.extensions import AsIs
 
 from storectl import arguments
-from storectl.database import Row, Session, connect
+from storectl.database import Row, Session, connect, describe
 from storectl.errors import CommandError, Exit
 from storectl.history import page, report, text
 from storectl.history.query import Query, Selection, bind
@@ -39,6 +40,7 @@ from storectl.timeline import (
 from storectl.visibility import Visibility
 
 DEFAULT_LIMIT = 100_000
+GONE = "RS410"  # the SQLSTATE for a time before the retained history
 
 # Values are fetched as text, to keep all digits and to tell a JSON null from a missing field.
 CHANGES = """
@@ -56,8 +58,8 @@ STATE_TABLES = (
     ("origin", ("store.keys", "store.key_history")),
 )
 VISIBLE = """
-    SELECT true FROM {table} WHERE {origin} = coalesce(%s, {origin})
-        AND (api_group, kind, coalesce(namespace, ''), name) = (%s, %s, %s, %s) LIMIT 1
+    SELECT DISTINCT {origin} AS origin FROM {table} WHERE {origin} = coalesce(%s, {origin})
+        AND api_group = %s AND kind = ANY (%s) AND (coalesce(namespace, ''), name) = (%s, %s)
 """
 # Python has fewer years than PostgreSQL.
 PERIOD = """
@@ -110,15 +112,42 @@ def has_keys(session: Session, kind: str) -> bool:
     )
 
 
-def is_visible(session: Session, target: Target, origin: str | None) -> bool:
-    """Tell whether the role sees any state of the object.  Grants of 0.2 lack some tables."""
-    identity = (target.kind.group, target.kind.name, target.namespace, target.name)
-    return any(
-        session.value(VISIBLE.format(table=table, origin=column), origin, *identity)
+def visible_origins(session: Session, target: Target, origin: str | None) -> list[str]:
+    """Return where the role sees a state of the object.  Grants of 0.2 lack some tables."""
+    identity = (target.kind.group, target.stored_kinds, target.namespace, target.name)
+    found = {
+        row["origin"]
         for column, tables in STATE_TABLES
         if session.value("SELECT has_table_privilege(%s, 'SELECT')", tables[0])
         for table in tables
-    )
+        for row in session.rows(VISIBLE.format(table=table, origin=column), origin, *identity)
+    }
+    return sorted(found)
+
+
+def history_start(session: Session, origin: str | None) -> AsIs:
+    """Return the call for the kind k."""
+    argument = ", %(origin)s" if has_origin_rules(session) else ""
+    return bind(session, f"store.history_start(k{argument})", origin=origin)
+
+
+def changed_fields(
+    session: Session, target: Target, origin: str | None, period: list[str | None]
+) -> list[Row]:
+    # The plural has its own retention, which matters only if the kind is stored encrypted.
+    kinds = [k for k in target.stored_kinds if k == target.kind.name or has_keys(session, k)]
+    try:
+        return session.rows(
+            CHANGES,
+            *(kinds, period[0], history_start(session, origin), period[1]),
+            *(target.namespace, target.name, origin, target.kind.group),
+        )
+    except psycopg2.Error as error:
+        if error.pgcode != GONE:
+            raise
+        place = f'origin "{origin}": ' if origin else ""
+        hint = "Omit --since to see all that is retained, or choose another --origin."
+        raise CommandError(place + describe(error), hint) from None
 
 
 def print_styled(options: Namespace, styled: Iterable[tuple[int, str]]) -> None:
@@ -133,26 +162,23 @@ def show_fields(session: Session, options: Namespace) -> None:
     target = resolve_target(session, options)
     visibility = Visibility(session, target.scope(options.origin))
     period = [resolve_time(session, text) for text in (options.since, options.until)]
-    # The plural has its own retention, which matters only if the kind is stored encrypted.
-    kinds = [k for k in target.stored_kinds if k == target.kind.name or has_keys(session, k)]
-    start = AsIs("store.history_start(k)")
-    if has_origin_rules(session):
-        start = bind(session, "store.history_start(k, %(origin)s)", origin=options.origin)
-    changes = session.rows(
-        CHANGES,
-        *(kinds, period[0], start, period[1], target.namespace, target.name),
-        *(options.origin, target.kind.group),
-    )
+    # A retention rule for an origin counts only in a query that names it.
+    visible = visible_origins(session, target, options.origin)
+    origins = visible or [options.origin]
+    changes = [row for each in origins for row in changed_fields(session, target, each, period)]
+    changes.sort(key=itemgetter("resource_version", "ordinal"))
     if not changes:
         visibility.require()
     visibility.warn()
-    if not (changes or visibility.is_complete or is_visible(session, target, options.origin)):
+    if not (changes or visibility.is_complete or visible):
         raise CommandError(f"found no state of {target} that this role can read")
     if options.json:
         print_document("[" + ",\n ".join(change["json"] for change in changes) + "]\n")
         return
     if not changes:
-        since = period[0] or session.value("SELECT %s FROM text(%s) AS k", start, target.kind.name)
+        query, kind = "SELECT %s FROM text(%s) AS k", target.kind.name
+        starts = (session.value(query, history_start(session, each), kind) for each in origins)
+        since = period[0] or max(starts)
         progress(f"No changes found for {target} since {since}.")
     print_styled(options, lines(changes, full=options.full))
 
