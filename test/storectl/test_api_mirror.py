@@ -319,6 +319,16 @@ class Guards(MirrorCase):
         self.follows()
         self.assertEqual(self.gaps(), ["initial copy", "new kind"])
 
+    def test_new_kind_does_not_hide_a_delay_of_the_others(self):
+        self.start("--skip-kinds=widgets")
+        self.follows()
+        self.kill()
+        self.server.write("configmaps", "first", {"n": "late"})
+        self.enterContext(patch.object(api_follower, "DELAY_SECONDS", 0))
+        self.start()
+        self.check_equal()
+        self.assertEqual(self.gaps(), ["initial copy", "relist"])
+
     def test_removed_mirror_keeps_its_gaps_and_can_start_again(self):
         self.start()
         self.follows()

@@ -141,9 +141,15 @@ class ApiTarget(Target):
         self.batch[key] = record
 
     def note_gap(self, gap: Gap) -> None:
-        """The first reason stays, unless a later one says more."""
+        """The first reason stays, unless a later one says more.
+
+        Revert relies on "new kind" to mean that the other kinds were followed all along.
+        """
         state = self.state
-        if gap.reason != UNVERIFIED or not state.gap:
+        reasons = {state.gap, gap.reason} - {"", UNVERIFIED}
+        if "new kind" in reasons and reasons & {"delay", "relist", "repair"}:
+            state.gap = "repair" if "repair" in reasons else "relist"
+        elif gap.reason != UNVERIFIED or not state.gap:
             self.open_gap(gap.reason)
         if gap.since:
             state.gap_revision = min(state.gap_revision, gap.since.revision)
