@@ -133,6 +133,7 @@ class Credentials(unittest.TestCase):
         with self.assertRaises(ApiError) as caught:
             client.call("GET", "/apis")
         self.assertEqual((caught.exception.status, caught.exception.code), (401, Exit.UNAVAILABLE))
+        self.assertRegex(str(caught.exception), "the API server .* refused the credentials")
 
     def test_token_file(self):
         self.check_rotation(self.client(self.config({"tokenFile": "token"})))

@@ -147,6 +147,9 @@ class Client:
                 time.sleep(1 + attempt)
             else:
                 break
+        if error.status == 401:
+            error.args = (f"the API server {self.server} refused the credentials: {error}",)
+            error.hint = f"Those of {self.kubeconfig} may have expired or been revoked."
         raise error
 
     def call(
