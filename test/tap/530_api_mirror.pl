@@ -11,7 +11,7 @@ use EtcdCluster;
 use IPC::Run;
 use Kubernetes;
 use PostgreSQL::Test::Utils;
-use Storectl qw(capture);
+use Storectl qw(capture fails);
 use Test::More;
 
 my $top = "$FindBin::RealBin/../..";
@@ -218,8 +218,21 @@ wait_for_mirror(q{NOT EXISTS (SELECT FROM store.keys WHERE position('kinds/examp
 is(sql(q{SELECT count(*) FROM store.objects WHERE kind = 'Widget'}),
 	0, 'a deleted CRD leaves nothing behind');
 
+my @revert = (qw(revert cm/counter --origin /prod/ --yes --wait=0 --dsn),
+	$node->connstr('postgres'), '--kubeconfig', $kubernetes->kubeconfig, '--to');
+$before = sql('SELECT now()');
+apply(config('counter', 'bad'));
+fails([ @revert, $before ], 0, qr/Reverted/, 'a revert through the mirror');
+is($kubernetes->get('cm/counter')->{data}{i}, 20, 'writes the state of that time');
+
 $mirror->signal('TERM');
 ok($mirror->finish, 'SIGTERM ends the mirror with status 0');
 unlike(slurp_file($log), qr/Traceback|hunter|aHVudGVy|eyJ/, 'its log has no value and no token');
+
+apply(config('counter', 'good'));
+$before = sql('SELECT now()');
+apply(config('counter', 'bad'));
+fails([ @revert, $before ], 1, qr/has not seen.*--to REVISION/s, 'a revert without the mirror');
+is($kubernetes->get('cm/counter')->{data}{i}, 'bad', 'writes nothing');
 
 done_testing();

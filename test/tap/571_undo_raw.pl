@@ -201,6 +201,8 @@ unlike(refuses($state, \@revert, 5, qr/not confirmed/, 'an unconfirmed revert'),
 	'the plan hides the values');
 refuses($state, [ @revert, qw(-y --dry-run) ], 0, qr//, 'a dry run');
 refuses($state, [ @revert, '-y', '--to=' . ($first - 1) ], 1, qr/did not exist/, 'too early');
+refuses($state, [ @revert, '-y', "--to=$_" ], 2, qr/in the future.*time zone/s, "a revert to $_")
+  for sql(q{SELECT now() + '1 h'}), 'infinity';
 fails([ 'revert', @oncall, qw(cm/none --to=1m) ], 1, qr/does not exist.*undelete/s, 'no object');
 like(answer(\@revert, 'y', sub { sql($update =~ s/"b"/"c"/r) }), qr/changed after the plan/,
 	'a concurrent change');

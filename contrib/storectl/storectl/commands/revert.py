@@ -20,6 +20,7 @@ from storectl import arguments
 from storectl.database import Session, connect
 from storectl.errors import CommandError, Exit
 from storectl.history import diff
+from storectl.history.coverage import timestamp
 from storectl.kube.client import ApiError, Object
 from storectl.kube.redaction import is_redacted
 from storectl.output import confirm, progress, report, warn
@@ -35,11 +36,18 @@ from storectl.timeline import (
 from storectl.undo import manifests
 from storectl.undo import options as shared
 from storectl.undo.cluster import Cluster, check_not_terminating, is_terminating
+from storectl.undo.dating import Dating
 from storectl.undo.selection import IS_TARGET, identity
 from storectl.undo.states import dig, entries
 from storectl.visibility import Visibility
 
 ATTEMPTS = 20
+
+# Python has fewer years than PostgreSQL.
+MOMENT = """
+    SELECT greatest(least(at, now()), 'epoch') AS at, at > now() AS is_future, now()
+    FROM CAST(%s AS timestamptz) AS at
+"""
 
 # The objects stay in the server, so that numbers keep their digits and Secrets stay out of logs.
 UPDATE = f"""
@@ -124,25 +132,64 @@ def configure(parser: ArgumentParser) -> None:
     arguments.define(parser, run, confirms=True)
 
 
-def past_state(session: Session, target: Target, origin: str, revision: int) -> Object:
+def states_at(session: Session, target: Target, origin: str, revision: int) -> list[Object]:
     query = f"SELECT object FROM {objects_at(session)} WHERE origin = %(origin)s AND {IS_TARGET}"
-    states = [
+    return [
         row["object"]
         for kind in target.stored_kinds[: 1 if origin == "sql" else 2]
         for row in session.named_rows(
             query, identity(target) | {"revision": revision, "origin": origin, "kind": kind}
         )
     ]
+
+
+def usable_state(target: Target, origin: str, states: list[Object]) -> Object:
     if len(states) != 1:
         problem = "had several API versions" if states else "did not exist"
         raise CommandError(f"{target} {problem} at that time", 'See "storectl history".')
-    past: Object = states[0]
+    past = states[0]
     if origin != "sql" and "unreadable" in past:
         hint = "Delete it, and use undelete with --at and without --kubeconfig."
         raise CommandError(f"the state of {target} is unreadable: {past['unreadable']}", hint)
     if origin != "sql" and past["kind"] == "Secret" and is_redacted(past):
         raise CommandError(f"the values of {target} were not mirrored")
     return past
+
+
+def state_of_revision(
+    session: Session, target: Target, origin: str, revision: int
+) -> tuple[int, Object]:
+    if revision > (newest := session.begin_reading()):
+        message = f"revision {revision} is beyond the store's newest, which is {newest}"
+        raise CommandError(message, 'Use one that "storectl history" shows.', Exit.USAGE)
+    return revision, usable_state(target, origin, states_at(session, target, origin, revision))
+
+
+def state_of_time(
+    session: Session, cluster: Cluster | None, target: Target, origin: str, options: Namespace
+) -> tuple[int, Object]:
+    text = resolve_time(session, options.to)
+    (moment,) = session.rows(MOMENT, text)
+    if moment["is_future"]:
+        hint = f"It is now {timestamp(moment['now'])}. Check the time zone."
+        raise CommandError(f'--to "{options.to}" is in the future', hint, Exit.USAGE)
+    revision = revision_at(session, text, target.kind.name, origin)
+    read = partial(states_at, session, target, origin)
+    dating = Dating(session, target, origin, moment["at"], revision)
+    if origin == "sql" or not dating.is_mirrored():
+        return revision, usable_state(target, origin, read(revision))
+
+    # The server warns of any gap around the revision, whether or not it concerns this object.
+    def read_quietly(revision: int) -> list[Object]:
+        with session.connection:
+            session.rows("SET LOCAL client_min_messages = error")
+            return read(revision)
+
+    states = read_quietly(revision)
+    dating.check(None if options.other_cluster else cluster, existed=bool(states))
+    past = usable_state(target, origin, states)
+    dating.warn_of_late_change(past, read_quietly)
+    return revision, past
 
 
 def not_live(session: Session, target: Target, options: Namespace) -> CommandError:
@@ -188,13 +235,9 @@ def run(options: Namespace) -> Exit:
     if origin is None:
         raise not_live(session, target, options)
     if options.to.isascii() and options.to.isdigit():
-        revision = int(options.to)
-        if revision > (newest := session.begin_reading()):
-            message = f"revision {revision} is beyond the store's newest, which is {newest}"
-            raise CommandError(message, 'Use one that "storectl history" shows.', Exit.USAGE)
+        revision, past = state_of_revision(session, target, origin, int(options.to))
     else:
-        revision = revision_at(session, resolve_time(session, options.to), target.kind.name, origin)
-    past = past_state(session, target, origin, revision)
+        revision, past = state_of_time(session, cluster, target, origin, options)
     if options.output:
         shared.print_manifests([manifests.portable(past)])
         return Exit.OK

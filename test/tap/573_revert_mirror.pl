@@ -1,0 +1,23 @@
+# storectl revert to a time, from a mirror that is late, stopped or has gaps.
+
+use strict;
+use warnings;
+
+use FindBin;
+use lib "$FindBin::RealBin/lib";
+
+use StoreCluster;
+use Storectl qw(capture);
+use Test::More;
+
+my $top = "$FindBin::RealBin/../..";
+my $node = StoreCluster->server('node', conf => 'fsync = off');
+$node->safe_psql('postgres', 'CREATE EXTENSION store; SELECT store.barrier()');
+local @ENV{qw(PGHOST PGPORT)} = ($node->host, $node->port);
+local $ENV{PYTHONPATH} = "$top/contrib/storectl";
+
+my ($status, undef, $err) =
+  capture('/usr/bin/python3', '-B', "$top/test/storectl/test_revert_mirror.py", 'Revert');
+is($status, 0, join ' ', 'Revert', $err =~ /^(?:FAIL|ERROR): (\w+)/mg) or diag($err);
+
+done_testing();
