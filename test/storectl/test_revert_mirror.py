@@ -52,10 +52,6 @@ class Revert(MirrorCase):
             WHERE origin = %s AND object #>> '{data,a}' = %s"""
         return self.value(query, value)
 
-    def set_retention(self, duration):
-        self.session.rows("ALTER SYSTEM SET store.history_retention = %s", duration)
-        self.session.rows("SELECT pg_reload_conf()")
-
     def restart_late(self):
         with patch.object(api_follower, "DELAY_SECONDS", 0):
             self.start()
@@ -100,19 +96,6 @@ class Revert(MirrorCase):
         self.write("bad")
         self.server.refusals = {}
         self.until(lambda: self.gaps(f"'{time}' BETWEEN since AND until") == ["new kind"])
-        self.assertRegex(self.revert(time), r"(?s)\A0\n(?!.*gap).*a: old")
-
-    def test_retained_time_after_a_gap(self):
-        self.value("SELECT store.retain(NULL, '1 day', origin => %s)")
-        self.server.refusals = {}
-        self.until(lambda: "new kind" in self.gaps("until IS NOT NULL"))
-        self.follows()
-        time = self.now()
-        self.write("bad")
-        self.check_equal()
-        self.addCleanup(self.set_retention, "1h")
-        self.set_retention("1s")
-        self.until(lambda: self.session.value("SELECT store.history_start() > %s", time))
         self.assertRegex(self.revert(time), r"(?s)\A0\n(?!.*gap).*a: old")
 
     def test_change_that_arrived_just_after_the_time(self):

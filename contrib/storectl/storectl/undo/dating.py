@@ -2,9 +2,6 @@
 
 A mirror dates a change when it arrives, so one that arrived after that time, or has yet to arrive,
 may have been made before it.  Outside of gaps, a change is at most DELAY_SECONDS late.
-
-Gaps are matched by their times.  In retained history, the revision of a time is that of the last
-retained change, which can lie in a gap that ended long before.
 """
 
 import time
