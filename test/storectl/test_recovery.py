@@ -165,6 +165,16 @@ class Waiting(unittest.TestCase):
         with patch.object(survey, "Session", side_effect=[recovering, "the session"]):
             self.assertEqual(survey.reach("a", {}, 60), "the session")
 
+    def test_passing_warnings_are_awaited(self):
+        rebuilt, warning = node("a", [1]), {"status": "WARNING", "message": "stale"}
+        rebuilt.session.status.side_effect = [warning, warning, *[{"status": "OK"}] * 2]
+        with patch.object(recover, "warn") as warn:
+            recover.await_health([rebuilt], 60)
+            warn.assert_not_called()
+            rebuilt.session.status.side_effect = lambda: warning
+            recover.await_health([rebuilt], 0)
+            warn.assert_called_once_with('"a" reports: stale')
+
     def test_changed_stakes_are_confirmed_again(self):
         """A member gets another write after the first confirmation."""
         surveys = [Survey([node("a", [1]), node("b", t)], {}, {}) for t in ([1, 2], [1, 2, 3])]

@@ -11,6 +11,8 @@ interrupted, repeat it.  Exits with 4 if members are still missing afterwards.
 """
 
 import json
+import math
+import time
 from argparse import ArgumentParser, Namespace
 from datetime import UTC, datetime, timedelta
 
@@ -20,13 +22,24 @@ from storectl import arguments, member_list, rebuilding, recording
 from storectl.bundle import host_and_port
 from storectl.database import Row
 from storectl.errors import CommandError, Exit
-from storectl.output import Table, confirm, print_json, print_lines, printable, progress, wait_for
+from storectl.output import (
+    Table,
+    confirm,
+    print_json,
+    print_lines,
+    printable,
+    progress,
+    wait_for,
+    warn,
+)
 from storectl.recovery import plan, survey, writes
 from storectl.recovery.plan import Plan
 from storectl.recovery.survey import Node, Survey
 
 HEADER = ("NAME", "ADDRESS", "CLUSTER", "STATE", "LAST INDEX", "TERM", "LAST WRITE")
 NAMES_SHOWN = 20
+# A member repeats a failed check of the others within 10 s; see src/admin/member_check.c.
+SETTLING_SECONDS = 30
 
 
 def configure(parser: ArgumentParser) -> None:
@@ -36,9 +49,9 @@ def configure(parser: ArgumentParser) -> None:
 
 
 def describe_member(node: Node) -> Row:
-    time = node.data.times.get(max(node.data.times, default=0))
+    written = node.data.times.get(max(node.data.times, default=0))
     # A corrupt log entry can hold any time.
-    at = datetime(2000, 1, 1, tzinfo=UTC) + timedelta(microseconds=(time or 0) % 2**57)
+    at = datetime(2000, 1, 1, tzinfo=UTC) + timedelta(microseconds=(written or 0) % 2**57)
     return {
         "name": node.name,
         "address": host_and_port(*node.address),
@@ -46,7 +59,7 @@ def describe_member(node: Node) -> Row:
         "state": node.status["state"],
         "last_index": node.last_index,
         "term": node.status.get("term"),
-        "last_write": at.isoformat(" ", "seconds") if time else None,
+        "last_write": at.isoformat(" ", "seconds") if written else None,
     }
 
 
@@ -152,6 +165,22 @@ def execute(chosen: Plan, options: Namespace) -> None:
         save_intent(node, None)
 
 
+def await_health(members: list[Node], timeout: float) -> None:
+    """Outwait the warnings that the rebuilding has caused.  Others, such as an expiry, last."""
+    deadline = time.monotonic() + min(timeout, SETTLING_SECONDS)
+
+    def problem() -> str | None:
+        for node in members:
+            status = node.session.status()
+            if status["status"] != "OK":
+                return f'"{node.name}" reports: {status["message"]}'
+        return None
+
+    wait_for(lambda: problem() if time.monotonic() < deadline else None, math.inf)
+    if lasting := problem():
+        warn(lasting)
+
+
 def verify(chosen: Plan, found: Survey, options: Namespace) -> dict[str, str]:
     """Return the command that brings back each missing member."""
     session = chosen.source.session
@@ -171,6 +200,8 @@ def verify(chosen: Plan, found: Survey, options: Namespace) -> dict[str, str]:
             raise CommandError(f'could not verify "{row["member"]}": {row["problem"]}', hint)
     recording.record(session, options.certs, is_new=True)
     save_intent(chosen.source, None)
+    if names >= chosen.members.keys():
+        await_health(members, options.timeout)
     return {
         name: f'start it and run "storectl recover", or "storectl init certs/{name}" on a new disk'
         for name in chosen.members
