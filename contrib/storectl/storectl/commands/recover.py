@@ -38,6 +38,7 @@ from storectl.recovery.survey import Node, Survey
 
 HEADER = ("NAME", "ADDRESS", "CLUSTER", "STATE", "LAST INDEX", "TERM", "LAST WRITE")
 NAMES_SHOWN = 20
+RESCUE = 'see "Rescue discarded writes" in disaster-recovery.md'
 # A member repeats a failed check of the others within 10 s; see src/admin/member_check.c.
 SETTLING_SECONDS = 30
 
@@ -68,13 +69,25 @@ def describe_choice(source: Node, found: Survey) -> Row:
     doubts = []
     for node, loss in plan.losses(source, found).items():
         for index, names in writes.names(node.session, node.data, set(loss.indexes)).items():
-            row = {"revision": index, "names": names, "applied": index not in node.data.unapplied}
-            if row["applied"] or (index, node.data.times[index]) not in lost:
-                lost[index, node.data.times[index]] = row
+            row = lost.setdefault(
+                (index, node.data.times[index]),
+                {"revision": index, "names": names, "applied": False, "tables": [], "logs": []},
+            )
+            if index in node.data.unapplied:
+                row["logs"].append(node.name)
+            else:
+                row["tables"].append(node.name)
+                row |= {"names": names, "applied": True}
         if loss.doubt and loss.doubt not in doubts:
             doubts.append(loss.doubt)
     rows = sorted(lost.values(), key=lambda row: row["revision"])
     return {"from": source.name, "lost": rows, "doubts": doubts}
+
+
+def whereabouts(write: Row) -> str:
+    if write["applied"]:
+        return f"read it on {' or '.join(write['tables'])}"
+    return f"only in the log of {' and '.join(write['logs'])}"
 
 
 def format_choice(choice: Row) -> str:
@@ -83,10 +96,13 @@ def format_choice(choice: Row) -> str:
     text = f"loses {applied} acknowledged and {len(lost) - applied} possibly acknowledged writes"
     if not (lost or choice["doubts"]):
         text = "loses nothing that a reachable member has"
-    names = list(dict.fromkeys(name for row in lost for name in row["names"]))
+    latest = {name: row for row in lost for name in row["names"]}
+    names = [f"{name}: {whereabouts(row)}" for name, row in latest.items()]
     lines = [f"--from {choice['from']} {text}", *names[:NAMES_SHOWN]]
     if len(names) > NAMES_SHOWN:
         lines.append(f"and {len(names) - NAMES_SHOWN} more; --json lists all")
+    if applied < len(lost):
+        lines.append(f"no member's tables show {len(lost) - applied} of these writes; {RESCUE}")
     return "\n    ".join(map(printable, lines + choice["doubts"]))
 
 
