@@ -48,14 +48,14 @@ def node(name, times, cluster=OLD, *, state="follower", serves=False, problem=No
     return Node(name, ADDRESSES[name], Mock(), name, ADDRESSES, None, status, serves, held)
 
 
-def make(*nodes, source=None):
+def make(*nodes, source=None, recorded=()):
     failures = {name: "down" for name in ADDRESSES if name not in [each.name for each in nodes]}
-    return plan.make(Survey(list(nodes), failures, {}), source)
+    return plan.make(Survey(list(nodes), failures, {}, set(recorded)), source)
 
 
 class Choice(unittest.TestCase):
-    def refuses(self, pattern, *nodes, source=None):
-        self.assertRaisesRegex(CommandError, pattern, make, *nodes, source=source)
+    def refuses(self, pattern, *nodes, **options):
+        self.assertRaisesRegex(CommandError, pattern, make, *nodes, **options)
 
     def test_longest_history_is_chosen(self):
         chosen = make(node("a", [1]), node("b", [1, 2]))
@@ -105,6 +105,21 @@ class Choice(unittest.TestCase):
         chosen = make(node("a", [1, 2], NEW, serves=True), node("b", [1], state="detached"))
         self.assertEqual((chosen.source.name, chosen.founds), ("a", False))
 
+    def test_recorded_cluster_is_abandoned_only_by_name(self):
+        for serves in (False, True):
+            old = node("b", [1], serves=serves)
+            self.refuses("recovered cluster.*unreachable", old, recorded=[OLD, NEW])
+            self.refuses("directory names.*unreachable", old, recorded=[OTHER])
+            chosen = make(old, source="b", recorded=[NEW])
+            self.assertEqual((chosen.abandoned, chosen.is_retirable), ([NEW], serves))
+        self.assertEqual(make(node("a", [1], NEW), recorded=[OLD, NEW]).abandoned, [])
+
+    def test_replaced_member_knows_its_successor(self):
+        problem = f"its cluster was replaced by the recovered cluster {NEW}"
+        retired = node("b", [1], state="detached", problem=problem)
+        self.refuses("recovered cluster.*unreachable", retired)
+        self.assertEqual(make(node("a", [1], NEW), retired).source.name, "a")
+
     def test_interrupted_recovery_keeps_its_source(self):
         left = node("b", [1])
         left.intent = {"source": "a"}
@@ -116,6 +131,11 @@ class Choice(unittest.TestCase):
         self.assertEqual(make(source, other).source, source)
         other.intent["last_index"] = 2
         self.refuses("separate clusters", source, other)
+
+    def test_prompt_names_only_real_losses(self):
+        found = Survey([node("a", [1]), node("b", [1, 2])], {}, {})
+        self.assertRegex(recover.prompt(plan.make(found, "a"), found), "loses are discarded")
+        self.assertRegex(recover.prompt(plan.make(found, "b"), found), "^No write")
 
     def test_member_without_identity_has_data(self):
         nameless = node("a", [1, 2], None, state="detached")
@@ -184,6 +204,17 @@ class Waiting(unittest.TestCase):
         with (
             patch.object(survey, "take", side_effect=surveys),
             patch.multiple(recover, confirm=confirm, stop=Mock(return_value=False), **steps),
+        ):
+            self.assertRaisesRegex(CommandError, "not confirmed", recover.recover, options, {})
+
+    def test_abandoning_is_confirmed(self):
+        """Nothing is founded or rebuilt."""
+        found = Survey([node("b", [1], serves=True)], {}, {}, {NEW})
+        options = Namespace(source="b", dry_run=False, yes=False)
+        confirm = Mock(side_effect=CommandError("not confirmed"))
+        with (
+            patch.object(survey, "take", return_value=found),
+            patch.multiple(recover, confirm=confirm, show=Mock(), progress=Mock()),
         ):
             self.assertRaisesRegex(CommandError, "not confirmed", recover.recover, options, {})
 

@@ -85,10 +85,10 @@ is(cluster_of('c'), $recovered, 'without founding again');
 # b founds a cluster of its own, with a write that the others lack.
 crash(qw(a c));
 start('b');
-my $report = decode_json(succeeds([ @recover, qw(--dry-run --json) ], 'dry run'));
+my $report = decode_json(succeeds([ @recover, qw(--dry-run --json --from b) ], 'dry run'));
 is_deeply([ $report->{source}, sort keys %{ $report->{unreachable} } ], [qw(b a c)], 'as JSON');
 is(cluster_of('b'), $original, 'a dry run changes nothing');
-fails([ @recover, '--yes' ], 4, qr/founding/, 'a second recovery');
+fails([ @recover, qw(--yes --from b) ], 4, qr/founding/, 'a second recovery');
 sql('b', 'SELECT store.put(' . StoreCluster::configmap('fork', 1) . ')');
 start($_) for qw(a c);
 $out = refuses(sub { sql('a', 'SELECT count(*) FROM store.resources') . cluster_of('b') },

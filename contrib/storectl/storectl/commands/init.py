@@ -26,6 +26,7 @@ from psycopg2.sql import SQL, Identifier
 
 from storectl import arguments, configuration, major_upgrade, pki, recording
 from storectl.bundle import DESCRIPTION, MEMBER_FILES, Bundle
+from storectl.cluster_id import succeeds
 from storectl.database import Session
 from storectl.enrollment import Enrollment
 from storectl.errors import CommandError, Exit
@@ -145,7 +146,13 @@ def issued_at(pem: bytes) -> datetime:
 
 def record(session: Session, bundle: Bundle, options: Namespace) -> None:
     cluster_id = str(session.cluster_id())
-    if not bundle.accepts(cluster_id):
+    if bundle.cluster_id and succeeds(bundle.cluster_id, cluster_id):
+        warn(
+            f'"{bundle.name}" is in cluster {cluster_id}, which was recovered as'
+            f" {bundle.cluster_id} and lacks the writes since then.\nStart the members of the"
+            ' recovered cluster, and run "storectl recover".'
+        )
+    elif not bundle.accepts(cluster_id):
         warn(
             f'"{bundle.name}" is in the new cluster {cluster_id}, which was founded empty and'
             f" lacks the data of cluster {bundle.cluster_id}.\nIf that cluster is gone for good,"

@@ -12,6 +12,7 @@ interrupted, repeat it.  Exits with 4 if members are still missing afterwards.
 
 import json
 import math
+import re
 import time
 from argparse import ArgumentParser, Namespace
 from datetime import UTC, datetime, timedelta
@@ -20,7 +21,7 @@ from psycopg2.sql import SQL, Identifier, Literal
 
 from storectl import arguments, member_list, rebuilding, recording
 from storectl.bundle import host_and_port
-from storectl.database import Row
+from storectl.database import NoticePrinter, Row
 from storectl.errors import CommandError, Exit
 from storectl.output import (
     Table,
@@ -123,7 +124,22 @@ def consequence(chosen: Plan) -> str:
     text = f'The cluster of "{name}" is kept.'
     if chosen.founds:
         text = f'A new cluster will be founded from "{name}".'
-    return text + (f" The data and grants of {others} will be replaced." if others else "")
+    if others:
+        text += f" The data and grants of {others} will be replaced."
+    for cluster_id in chosen.abandoned:
+        text += f" Cluster {cluster_id} is given up, and the writes that only it has are lost."
+    if chosen.is_retirable:
+        text += " Keep its members off, because they would stop the kept cluster."
+    return text
+
+
+def prompt(chosen: Plan, found: Survey) -> str:
+    text = f'The writes that "--from {chosen.source.name}" loses are discarded'
+    if plan.losses(chosen.source, found):
+        return f"{text}."
+    if found.failures and (chosen.founds or chosen.abandoned):
+        return f"{text}: any that are known only to {', '.join(found.failures)}."
+    return "No write of a reachable member is discarded."
 
 
 def stakes(chosen: Plan, found: Survey) -> object:
@@ -156,12 +172,20 @@ def save_intent(node: Node, intent: Row | None) -> None:
     node.session.rows(SQL("ALTER DATABASE {} SET storectl.recovery = {}").format(database, value))
 
 
+class FoundingNotices(NoticePrinter):
+    """Omits the server's hint to call store.rejoin(), which this command does itself."""
+
+    def append(self, notice: str) -> None:
+        super().append(re.sub(r"\n.*call store\.rejoin\(\) on each.*", "", notice))
+
+
 def found_cluster(source: Node, options: Namespace) -> None:
     query = "SELECT store.restore_as_new_cluster()"
     if can_detach(source):
         query = "SELECT store.force_new_cluster()"
     elif source.is_active:
         query = "SELECT store.recover_without_quorum(cluster_id) FROM store.status"
+    source.session.connection.notices = FoundingNotices()
     source.session.run_long(f'founding a new cluster on "{source.name}"', query)
     wait_for(lambda: None if source.session.is_serving() else "no leader yet", options.timeout)
 
@@ -197,6 +221,14 @@ def await_health(members: list[Node], timeout: float) -> None:
         warn(lasting)
 
 
+def remedy(name: str, chosen: Plan) -> str:
+    start = "" if chosen.is_retirable else 'start it and run "storectl recover", or '
+    return (
+        f'{start}run "storectl init certs/{name}" on a new disk;'
+        f' for another machine, first run "storectl member replace {name}=HOST"'
+    )
+
+
 def verify(chosen: Plan, found: Survey, options: Namespace) -> dict[str, str]:
     """Return the command that brings back each missing member."""
     session = chosen.source.session
@@ -218,11 +250,7 @@ def verify(chosen: Plan, found: Survey, options: Namespace) -> dict[str, str]:
     save_intent(chosen.source, None)
     if names >= chosen.members.keys():
         await_health(members, options.timeout)
-    return {
-        name: f'start it and run "storectl recover", or "storectl init certs/{name}" on a new disk'
-        for name in chosen.members
-        if name not in names
-    }
+    return {name: remedy(name, chosen) for name in chosen.members if name not in names}
 
 
 def recover(options: Namespace, result: Row) -> Exit:
@@ -235,12 +263,12 @@ def recover(options: Namespace, result: Row) -> Exit:
         return Exit.OK
     # Members can write or return until they are stopped, so compare again after each step.
     confirmed = None
-    while chosen.founds or chosen.rebuilt:
+    while chosen.founds or chosen.rebuilt or chosen.abandoned:
         if confirmed != stakes(chosen, found):
             is_repeat, confirmed = confirmed is not None, stakes(chosen, found)
             if is_repeat:
                 show(found, result, options)
-            confirm(options, f'The writes that "--from {chosen.source.name}" loses are discarded.')
+            confirm(options, prompt(chosen, found))
             if not (is_repeat or options.yes):
                 found = survey.take(options)
                 chosen = plan.make(found, options.source)
@@ -257,7 +285,9 @@ def recover(options: Namespace, result: Row) -> Exit:
     cluster_id = chosen.source.session.cluster_id()
     result |= {"source": chosen.source.name, "cluster_id": cluster_id, "missing": missing}
     lines = [f"cluster {cluster_id} serves clients"]
-    lines += [printable(f'"{name}" is missing: {remedy}') for name, remedy in missing.items()]
+    lines += [printable(f'"{name}" is missing: {advice}') for name, advice in missing.items()]
+    if missing:
+        lines.append("Keep clients away from the missing members until they are rebuilt.")
     (progress if options.json else print_lines)("\n".join(lines))
     return Exit.DEGRADED if missing else Exit.OK
 

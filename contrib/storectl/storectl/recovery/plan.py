@@ -18,6 +18,8 @@ class Plan:
     founds: bool
     rebuilt: list[Node]
     members: dict[str, Address]
+    abandoned: list[str]  # the clusters that take precedence over the source's
+    is_retirable: bool  # an unreachable member of one of them would stop the kept cluster
 
 
 def follows(source: Node, node: Node) -> bool:
@@ -119,6 +121,29 @@ def refuse_corrupt(source: Node, candidates: list[Node]) -> None:
             raise CommandError(message, f'Use "--from {other.name}", which has its writes.')
 
 
+def abandoned_by(source: Node, survey: Survey) -> list[str]:
+    """Return the clusters that should be running, and that the source's has not replaced."""
+    kept = str(source.cluster_id)
+    known = survey.recorded | {node.successor for node in survey.nodes if node.successor}
+    return sorted(other for other in known if other != kept and not succeeds(kept, other))
+
+
+def refuse_abandoning(source: Node, survey: Survey) -> None:
+    """The writes of a cluster that does not respond cannot be compared."""
+    for other in abandoned_by(source, survey):
+        if any(node.cluster_id == other for node in survey.nodes):
+            continue
+        role = "which the certificate directory names"
+        if succeeds(other, str(source.cluster_id)):
+            role = f'the recovered cluster that replaced that of "{source.name}"'
+        raise CommandError(
+            f"the members of cluster {other}, {role}, are unreachable; their writes would be lost",
+            "Start them and repeat the command. If they are lost for good, give up their writes"
+            f' with "--from {source.name}".',
+            Exit.UNAVAILABLE,
+        )
+
+
 def make(survey: Survey, name: str | None) -> Plan:
     candidates = [node for node in survey.nodes if node.cluster_id]
     if not candidates:
@@ -127,6 +152,8 @@ def make(survey: Survey, name: str | None) -> Plan:
             hint = OUTDATED_DIRECTORY
         raise CommandError("no reachable member has data", hint, Exit.UNAVAILABLE)
     source = find(name, candidates) if name else choose(survey, candidates)
+    if not name:
+        refuse_abandoning(source, survey)
     if source.corruption:
         refuse_corrupt(source, candidates)
     lost = losses(source, survey)
@@ -154,7 +181,10 @@ def make(survey: Survey, name: str | None) -> Plan:
         and members.get(node.name) == node.address
         and (node in lost or node.intent or not follows(source, node))
     ]
-    return Plan(source, not source.serves, rebuilt, members)
+    abandoned = abandoned_by(source, survey)
+    is_replaced = any(succeeds(other, str(source.cluster_id)) for other in abandoned)
+    is_retirable = is_replaced and source.serves and bool(survey.failures)
+    return Plan(source, not source.serves, rebuilt, members, abandoned, is_retirable)
 
 
 def is_alone(node: Node, survey: Survey) -> bool:

@@ -24,6 +24,7 @@ APPLICATION = "storectl recover"
 ELECTION_SECONDS = 20
 # libpq reports no SQLSTATE for a refused connection.
 RECOVERING = re.compile("the database system is (starting up|in recovery mode|not yet accepting)")
+REPLACED = re.compile("replaced by the recovered cluster ([0-9a-f-]{36})")
 # The statement of a killed run continues on the server, and may yet found a cluster.
 EARLIER_RUN = """
     SELECT 'process ' || pid || ' of another "storectl recover" is still running'
@@ -77,6 +78,12 @@ class Node:
     def last_index(self) -> int:
         return max(self.status.get("last_index") or 0, self.data.applied)
 
+    @property
+    def successor(self) -> str | None:
+        """The cluster for which this node has detached."""
+        match = REPLACED.search(self.status["problem"] or "")
+        return match[1] if match else None
+
     def has_problem(self, word: str) -> bool:
         return word in (self.status["problem"] or "")
 
@@ -95,6 +102,7 @@ class Survey:
     nodes: list[Node]
     failures: dict[str, str]  # why each of the other members is unreachable
     listed: dict[str, Address]  # by the certificate directory
+    recorded: set[str] = field(default_factory=set)  # the cluster IDs that a recovery overwrites
 
 
 def login(options: Namespace) -> tuple[dict[str, str], dict[str, Address]]:
@@ -224,4 +232,7 @@ def take(options: Namespace) -> Survey:
         list(pool.map(partial(read_writes, timeout=options.timeout), found))
     for node in found:
         failures.pop(node.name, None)
-    return Survey(found, failures, listed if options.certs else {})
+    if not options.certs:
+        return Survey(found, failures, {})
+    bundles = Bundle.load(options.certs).with_siblings()
+    return Survey(found, failures, listed, {each.cluster_id for each in bundles if each.cluster_id})

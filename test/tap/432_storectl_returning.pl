@@ -1,0 +1,139 @@
+# storectl recover when the replaced cluster returns with writes that the recovered one lacks.
+
+use strict;
+use warnings;
+
+use FindBin;
+use lib "$FindBin::RealBin/lib";
+
+use PostgreSQL::Test::Cluster;
+use PostgreSQL::Test::Utils;
+use StoreCluster;
+use Storectl qw(capture succeeds fails);
+use StorectlGuards qw(refuses files);
+use Test::More;
+
+my $top = PostgreSQL::Test::Utils::tempdir_short;
+my @names = qw(a b c);
+my %port = map { $_ => PostgreSQL::Test::Cluster::get_free_port() } @names;
+my @recover = ('recover', '--timeout', $PostgreSQL::Test::Utils::timeout_default);
+my $directory = sub { files("$top/certs") };
+delete @ENV{qw(PGUSER PGHOST PGPORT)};
+local $ENV{STORECTL_CERTS} = "$top/certs/admin";
+
+sub crash { my (@all) = @_; capture(qw(pg_ctl -m immediate stop -D), "$top/$_") for @all; return }
+sub start { my ($name) = @_; return capture(qw(pg_ctl start -l), "$top/log", '-D', "$top/$name") }
+
+END
+{
+	local $? = $?;
+	crash(grep { -e "$top/$_/postmaster.pid" } @names, 'rescue');
+}
+
+sub sql
+{
+	my ($name, $query) = @_;
+	my (undef, $out, $err) =
+	  capture(qw(psql -XAtq -d postgres -h), $top, '-p', $port{$name}, '-c', $query);
+
+	return "$out$err" =~ s/\n$//r;
+}
+
+sub await
+{
+	my ($name, $query) = @_;
+
+	return StoreCluster::poll("$name: $query", sub { sql($name, $query) eq 't' });
+}
+
+sub put { my ($name) = @_; return 'SELECT store.put(' . StoreCluster::configmap($name, 1) . ')' }
+
+sub stop_applying
+{
+	my ($name) = @_;
+	my $pid =
+	  sql($name, q{SELECT pid FROM pg_stat_activity WHERE backend_type = 'store apply worker'});
+
+	sql($name, 'CHECKPOINT');
+	return kill('STOP', $pid) || die "no apply worker on $name";
+}
+
+succeeds([ 'certs', '-d', "$top/certs",
+		map { "$_=127.0.0.1:$port{$_}:" . PostgreSQL::Test::Cluster::get_free_port() } @names ],
+	'certs');
+succeeds([ 'init', "$top/certs/$_", '-D', "$top/$_", '-c', "unix_socket_directories=$top" ],
+	"init $_")
+  for @names;
+await($_, 'SELECT store.barrier() > 0') for @names;
+
+# Of two writes that a lacks, only b applies the first, and nobody the second.
+crash('a');
+await($_, 'SELECT store.barrier() > 0') for qw(b c);
+stop_applying('c');
+sql('b', put('applied'));
+stop_applying('b');
+my $last_index = sql('b', 'SELECT last_index FROM store.status');
+sql('b', 'SET statement_timeout = 2000;' . put('logged'));
+await($_, "SELECT last_index > $last_index FROM store.status") for qw(b c);
+crash(qw(b c));
+
+start('a');
+fails([@recover], 5, qr/discarded: any that are known only to b, c\./,
+	'the prompt says what is lost');
+my ($status, $out, $err) = capture('storectl', @recover, '--yes');
+like("$status $err", qr/^4 .*only member of a new cluster/s, 'a is recovered');
+unlike($err, qr/store\.rejoin/, 'the hint for users of SQL is left out');
+like($out, qr/"b" is missing: .*member replace b=HOST/, 'a machine can be gone for good');
+sql('a', put('recovered'));
+
+for my $name (qw(b c))
+{
+	start($name);
+	await($name, q{SELECT problem ~ 'was replaced' FROM store.status});
+	crash($name);
+}
+start($_) for qw(b c);
+$out = fails([ @recover, '--dry-run' ], 1, qr/separate clusters/, 'each side has writes');
+like($out, qr/applied \(ConfigMap\): read it on b$/m, 'the member to read from is named');
+like($out, qr/logged \(ConfigMap\): only in the log of b and c\n.*tables show 1 of these/,
+	'so is the write that no table shows');
+
+my ($section) = $out =~ /see "(.*)" in disaster-recovery.md/;
+my ($rescue) = slurp_file("$FindBin::RealBin/../../doc/disaster-recovery.md") =~
+  /^### \Q$section\E\n.*?^```sh\n(.*?)^```/ms;
+{
+	local @ENV{qw(PGHOST PGPORT PGDATABASE)} = ($top, $port{c}, 'postgres');
+	($status) = capture('bash', '-ec', "cd $top\n" . ($rescue // 'false'));
+}
+is($status, 0, 'the documented rescue runs');
+like(-e "$top/rescued" && slurp_file("$top/rescued"), qr/^(?=.*"applied").*"logged"/s,
+	'it exports the writes of the log');
+is(sql('a', 'SELECT store.barrier() > 0'), 't', 'and leaves the recovered cluster alone');
+
+crash('a');
+refuses($directory, [ @recover, '--yes' ], 3, qr/recovered cluster.*are unreachable.*--from b/s,
+	'detached members do not replace the recovered cluster');
+start('a');
+await('a', 'SELECT store.barrier() > 0');
+succeeds([ @recover, qw(--yes --from a) ], 'the returning members are rebuilt');
+succeeds(['status'], 'the cluster is healthy at once');
+
+# The replaced cluster elects a leader while the recovered one is down.
+crash(qw(b c));
+await('a', 'SELECT leader IS NULL FROM store.status');
+fails([ @recover, '--yes' ], 4, qr/founding/, 'a is recovered again');
+crash('a');
+start($_) for qw(b c);
+await($_, 'SELECT store.barrier() > 0') for qw(b c);
+refuses($directory, [ @recover, '--yes' ], 3, qr/are unreachable; their writes would be lost/,
+	'the replaced cluster is not chosen');
+refuses($directory, [ 'init', "$top/certs/b", '-D', "$top/b" ],
+	0, qr/which was recovered as/, 'init warns of it');
+refuses($directory, [ @recover, qw(--from b) ], 5, qr/is given up.*Keep its members off/,
+	'going back needs a confirmation');
+my $before = $directory->();
+$out = fails([ @recover, qw(--from b --yes) ], 4, qr/is given up/, 'going back');
+unlike($out, qr/start it/, 'the abandoned member is not to be started');
+isnt($directory->(), $before, 'the choice is recorded');
+
+done_testing();
