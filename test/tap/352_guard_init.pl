@@ -53,7 +53,8 @@ is(sql(q{SELECT count(*) FROM pg_hba_file_rules WHERE auth_method = 'trust'}),
 
 succeeds([ 'certs', '-d', "$top/other", "a=$address", 'b=127.0.0.1:1:2' ], 'another CA');
 refuses($state, [ @init, "$top/other/a" ], 5, qr/The CA differs/, 'a bundle of another CA');
-refuses($state, [ @init, "$top/other/b" ], 1, qr/belongs to member "a"/, 'another member');
+refuses($state, [ @init, "$top/other/b" ],
+	1, qr/belongs to member "a".*hint: .*certs b=HOST:PORT.*-D/s, 'another member');
 
 my $rules = slurp_file("$data/pg_hba.conf") =~ s{all cert$}{127.0.0.1/32 cert}mgr;
 overwrite("$data/pg_hba.conf", $rules);

@@ -243,13 +243,21 @@ def inherit(server: Server, directory: Path, data: Path) -> None:
     install(server, files | render(server, home, settings, block))
 
 
+def other_member_error(server: Server, owner: str, bundle: Bundle) -> CommandError:
+    hint = (
+        f'To run "{bundle.name}" beside it, choose unused ports with'
+        f' "storectl certs {bundle.name}=HOST:PORT:ETCD_PORT".'
+        " If you use -D, name another directory."
+    )
+    return CommandError(f'{server.data} belongs to member "{owner}", not "{bundle.name}"', hint)
+
+
 def plan(server: Server, bundle: Bundle, options: Namespace) -> dict[Path, bytes]:
     """Return the configuration files for a bundle that is about to be installed."""
     home = bundle.directory.parent
     previous = read_relocated(home / SETTINGS_FILE, home) if is_configured(server) else {}
     if previous.get("store.node_name", bundle.name) != bundle.name:
-        name = previous["store.node_name"]
-        raise CommandError(f'{server.data} belongs to member "{name}", not "{bundle.name}"')
+        raise other_member_error(server, previous["store.node_name"], bundle)
     wanted = required_settings(server, bundle)
     if options.listen or not previous or Bundle.load(bundle.directory).member != bundle.member:
         wanted |= network_settings(server, bundle, options.listen)

@@ -80,7 +80,7 @@ def confirm_adoption(server: Server, bundle: Bundle, options: Namespace) -> None
         raise CommandError(f"the server in {server.data} is a standby")
     session = find_database(server, bundle.database) if server.is_running() else None
     if session and session.has_extension() and (name := session.status()["name"]) != bundle.name:
-        raise CommandError(f'{server.data} belongs to member "{name}", not "{bundle.name}"')
+        raise configuration.other_member_error(server, name, bundle)
     # Debian creates a server when PostgreSQL is installed.  16384 is the first OID of users.
     if not session or session.value(
         "SELECT max(oid) >= 16384 FROM (SELECT oid FROM pg_class UNION ALL"
