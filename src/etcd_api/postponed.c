@@ -62,7 +62,7 @@ etcd_deletion_outcome(EtcdCall *call, StringInfo buf)
 	return NULL;
 }
 
-/* Reads still return keys that are being deleted, so whoever checks a range first waits here. */
+/* Reads return keys until their deletion commits, so storectl calls this before it compares. */
 const EtcdError *
 etcd_await_deletion(EtcdCall *call, StringInfo buf)
 {

@@ -194,6 +194,13 @@ set_index(uint64 index)
 	history_pin(index != 0);
 }
 
+static bool
+decode_pending(Bytes record, ProtobufField fields[N_PENDING_FIELDS], Scope *scope)
+{
+	return protobuf_read(record.data, record.length, fields, N_PENDING_FIELDS) &&
+		find_scope(fields[PB_METHOD].value, field_bytes(&fields[PB_REQUEST]), scope);
+}
+
 void
 large_deletion_open(void)
 {
@@ -210,8 +217,7 @@ large_deletion_open(void)
 	MemoryContextReset(pending.context);
 	caller = MemoryContextSwitchTo(pending.context);
 	value = bytes_copy(value, pending.context);
-	if (!protobuf_read(value.data, value.length, fields, lengthof(fields)) ||
-		!find_scope(fields[PB_METHOD].value, field_bytes(&fields[PB_REQUEST]), &pending.scope))
+	if (!decode_pending(value, fields, &pending.scope))
 		ereport(ERROR,
 				(errcode(ERRCODE_DATA_CORRUPTED),
 				 errmsg("the record of a pending deletion is malformed")));
@@ -235,10 +241,8 @@ large_deletion_expires_lease(int64 id)
 	Scope		scope;
 
 	return cluster_data_get(SnapshotSelf, PENDING_SECTION, no_name, &value) &&
-		protobuf_read(value.data, value.length, fields, lengthof(fields)) &&
-		fields[PB_METHOD].value == KEY_LEASE_EXPIRE &&
-		find_scope(KEY_LEASE_EXPIRE, field_bytes(&fields[PB_REQUEST]), &scope) &&
-		scope.lease == id;
+		decode_pending(value, fields, &scope) &&
+		fields[PB_METHOD].value == KEY_LEASE_EXPIRE && scope.lease == id;
 }
 
 uint64
@@ -251,8 +255,7 @@ large_deletion_threatens(KeyStore *keys, Snapshot snapshot, const KeyRange *rang
 	ListCell   *lc;
 
 	if (!cluster_data_get(snapshot, PENDING_SECTION, no_name, &value) ||
-		!protobuf_read(value.data, value.length, fields, lengthof(fields)) ||
-		!find_scope(fields[PB_METHOD].value, field_bytes(&fields[PB_REQUEST]), &scope))
+		!decode_pending(value, fields, &scope))
 		return 0;
 	if (scope.lease != 0 && key_store_span_lease(keys, scope.lease, &span))
 		scope.deleted = list_make1(&span);
