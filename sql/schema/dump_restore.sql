@@ -14,7 +14,7 @@ AS $$
 BEGIN
 	WHILE clock_timestamp() < deadline LOOP
 		BEGIN
-			EXECUTE (SELECT 'LOCK ' || string_agg(format('ONLY store.%I', tab), ', ')
+			EXECUTE (SELECT 'LOCK ' || string_agg(format('store.%I', tab), ', ')
 				FROM unnest(tables) AS tab);
 			RETURN;
 		EXCEPTION

@@ -60,6 +60,15 @@ is(sql(q{SELECT store.get('ConfigMap', 'settings', 'default')->>'kind'}), 'Confi
 commits($editor, 'which commits to the store and to its own table');
 is(output_of($job), '', 'and then the grant succeeds');
 
+my $reader = $node->background_psql('postgres');
+my $segment = sql(q{SELECT min(inhrelid)::regclass FROM pg_inherits
+	WHERE inhparent = 'store.events'::regclass});
+$reader->query_safe("BEGIN; SELECT FROM $segment");
+$job = start_waiting(q{SELECT store.grant_read('viewer', kind => 'Pod')},
+	q{wait_event = 'PgSleep'});
+$reader->quit;
+is(output_of($job), '', 'a grant waits in the same way for a segment of the history');
+
 $editor = begin_edit();
 $job = start_waiting('BEGIN; LOCK store.resources; COMMIT', q{wait_event_type = 'Lock'});
 commits($editor, 'a commit is not canceled for a statement that waits for it');
