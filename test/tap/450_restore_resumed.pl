@@ -4,6 +4,7 @@ use strict;
 use warnings;
 
 use FindBin;
+use JSON::PP;
 use KeyObjects;
 use PostgreSQL::Test::Utils;
 use StoreCluster;
@@ -113,6 +114,19 @@ my $identity = sub { sql($one, 'SELECT cluster_id, m.node_id FROM store.status, 
 my $before = $identity->();
 succeeds(restore($three), 'a repetition without later writes');
 is($identity->(), $before, 'changes nothing');
+
+# The byte after 0x81 in a cluster ID is the highest of its founding time.
+my $certs = PostgreSQL::Test::Utils::tempdir() . '/certs';
+succeeds([ 'certs', '-d', $certs, 'node1=127.0.0.1' ], 'certificates');
+my $successor = $cluster->status($one, 'cluster_id') =~ s/^(.{14}81)../${1}ff/r;
+my $description = decode_json(slurp_file("$certs/admin/cluster.json"));
+unlink "$certs/admin/cluster.json";
+append_to_file("$certs/admin/cluster.json",
+	encode_json({ %$description, cluster_id => $successor }));
+my @certified = (@{ restore($one) }, '--certs', "$certs/admin");
+$certified[-3] .= ' sslmode=disable';
+refuses(sub { files($certs) }, \@certified, 1, qr/was replaced by $successor/,
+	'a repetition on a cluster that was recovered since');
 
 # A write that arrives between the attempts stops the restore, but costs no member.
 recreate($_) for @nodes;

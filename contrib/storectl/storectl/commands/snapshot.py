@@ -235,6 +235,16 @@ def restore(options: Namespace) -> Exit:
     return restore_all(options)
 
 
+def refuse_replaced(job: Refounding, options: Namespace) -> None:
+    """Repeating an old restore must not record its cluster in place of a later one."""
+    for bundle in Bundle.load(options.certs).with_siblings() if options.certs else []:
+        if bundle.cluster_id and cluster_id.succeeds(bundle.cluster_id, job.cluster_id()):
+            raise CommandError(
+                f"the restored cluster {job.cluster_id()} was replaced by {bundle.cluster_id}",
+                'Start the members of that cluster, and run "storectl recover".',
+            )
+
+
 def restore_all(options: Namespace) -> Exit:
     """Restore on one member of an empty cluster, and rebuild the others from it."""
     file = None if options.on_server else SnapshotFile.verify(options.file)
@@ -246,6 +256,8 @@ def restore_all(options: Namespace) -> Exit:
         raise CommandError(f"{file.path} has only one prefix", "Restore it with --prefix.")
     with Refounding(session, f"restore {file.checksum.hex()}", options.timeout) as job:
         is_resumed = job.is_founded
+        if is_resumed:
+            refuse_replaced(job, options)
         try:
             if not is_resumed:
                 load(job, options)
