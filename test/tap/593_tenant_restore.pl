@@ -220,10 +220,10 @@ is( keys_of($node, '^/blue/(con|plain|ev)') =~ s/[|] [{] .*//grx,
 	'which leaves alone what is not retained');
 like($summary, qr/^the \s retained \s objects/x, 'and claims no more');
 
-# A large deletion is held up while its client leaves, and a restore begins.
-sub restore_during
+# Run a command while a large deletion, whose client has left, is held up.  Return its output.
+sub run_during
 {
-	my ($title, $call) = @_;
+	my ($title, $call, @command) = @_;
 	my $holder = $node->background_psql('postgres');
 	my $count = q{SELECT count(*) = 1 FROM pg_stat_activity WHERE };
 
@@ -235,18 +235,27 @@ sub restore_during
 	  or die 'no deletion';
 	$client->kill_kill;
 	succeeds([ @restore, '-y', $own ], "a neighbor is restored during $title");
-	my $run = IPC::Run::start([ qw(storectl snapshot restore -y --prefix /large/),
-		"$directory/large", @admin ], '&>', \my $output);
-	StoreCluster::poll('the restore', sub {
+	my $run = IPC::Run::start(\@command, '&>', \my $output);
+	StoreCluster::poll('the command', sub {
 		$run->pump_nb;
 		!$run->pumpable
 		  || sql($count . q{wait_event_type = 'Extension' AND query LIKE '%Await%'}) eq 't';
 	});
 	$holder->quit;
-	ok($run->finish, 'and the tenant itself') or diag($output);
+	ok($run->finish, 'the command succeeds') or diag($output);
 	$node->poll_query_until('postgres',
 		q{SELECT count(*) = 0 FROM store.cluster_data WHERE section = 'deletion.pending'});
-	return is(sql(q{SELECT count(*) FROM store.keys WHERE key LIKE '/large/%'}), 3, 'for good');
+	return $output;
+}
+
+sub restore_during
+{
+	my (@deletion) = @_;
+
+	run_during(@deletion, qw(storectl snapshot restore -y --prefix /large/), "$directory/large",
+		@admin);
+	return is(sql(q{SELECT count(*) FROM store.keys WHERE key LIKE '/large/%'}), 3,
+		'the tenant stays restored');
 }
 
 sql(<<'SQL');
@@ -259,5 +268,18 @@ restore_during("the deletion of $_->[0]",
 	"etcd('KV/DeleteRange', ARRAY[pb(1, '$_->[0]') || pb(2, '$_->[1]')])")
   for [ '/l', '/m' ], [ '/large/part/', '/large/part0' ];
 restore_during('the end of a lease', q{etcd('Lease/LeaseRevoke', ARRAY[pb(1, 20)])});
+is(run_during('another deletion', q{etcd('Lease/LeaseRevoke', ARRAY[pb(1, 20)])},
+	'/usr/bin/python3', '-Bc', <<"PYTHON"), "{}\n", "a mirror's comparison waits too");
+import sys
+sys.path.insert(0, "$FindBin::RealBin/../../contrib/storectl")
+from storectl.database import Session
+from storectl.mirror.target import Target
+address = {"host": "@{[ $node->host ]}", "port": "@{[ $node->port ]}"}
+session = Session(address | {"dbname": "postgres"})
+print(Target(session, b"/large/").contents())
+PYTHON
+is(sql(q{SET ROLE blue; SELECT etcd('Deletion/AwaitDeletion',
+	ARRAY[pb(1, '/blue/') || pb(2, '/blue0'), pb(1, '/large/') || pb(2, '/large0')])}), 1,
+	"a tenant cannot ask whether a neighbor's keys are being deleted");
 
 done_testing();
