@@ -6,39 +6,18 @@ use warnings;
 use FindBin;
 use lib "$FindBin::RealBin/lib";
 
+use InitCluster qw(deploy crash start sql);
 use JSON::PP;
-use PostgreSQL::Test::Cluster;
 use PostgreSQL::Test::Utils;
 use StoreCluster;
 use Storectl qw(capture succeeds fails);
 use StorectlGuards qw(refuses overwrite);
 use Test::More;
 
-my $top = PostgreSQL::Test::Utils::tempdir_short;
-my @names = qw(a b c);
-my %port = map { $_ => PostgreSQL::Test::Cluster::get_free_port() } @names;
+my ($top, @names) = deploy();
 my @recover = ('recover', '--timeout', $PostgreSQL::Test::Utils::timeout_default);
 my $CHANGES = q{SELECT * FROM store.changes('-infinity')};
-delete @ENV{qw(PGUSER PGHOST PGPORT)};
 local $ENV{STORECTL_CERTS} = "$top/certs/admin";
-
-sub crash { my (@all) = @_; capture(qw(pg_ctl -m immediate stop -D), "$top/$_") for @all; return }
-sub start { my ($name) = @_; return capture(qw(pg_ctl start -l), "$top/log", '-D', "$top/$name") }
-
-END
-{
-	local $? = $?;
-	crash(grep { -e "$top/$_/postmaster.pid" } @names);
-}
-
-sub sql
-{
-	my ($name, $query) = @_;
-	my (undef, $out, $err) =
-	  capture(qw(psql -XAtq -d postgres -h), $top, '-p', $port{$name}, '-c', $query);
-
-	return "$out$err" =~ s/\n$//r;
-}
 
 sub put
 {
@@ -49,12 +28,6 @@ sub put
 
 sub cluster_of { my ($name) = @_; return sql($name, 'SELECT cluster_id FROM store.raft_state') }
 
-succeeds([ 'certs', '-d', "$top/certs",
-		map { "$_=127.0.0.1:$port{$_}:" . PostgreSQL::Test::Cluster::get_free_port() } @names ],
-	'certs');
-succeeds([ 'init', "$top/certs/$_", '-D', "$top/$_", '-c', "unix_socket_directories=$top" ],
-	"init $_")
-  for @names;
 put('first');
 sql('c', 'SELECT store.barrier()');
 crash('c');

@@ -6,38 +6,17 @@ use warnings;
 use FindBin;
 use lib "$FindBin::RealBin/lib";
 
-use PostgreSQL::Test::Cluster;
+use InitCluster qw(deploy port crash start sql);
 use PostgreSQL::Test::Utils;
 use StoreCluster;
 use Storectl qw(capture succeeds fails);
 use StorectlGuards qw(refuses files);
 use Test::More;
 
-my $top = PostgreSQL::Test::Utils::tempdir_short;
-my @names = qw(a b c);
-my %port = map { $_ => PostgreSQL::Test::Cluster::get_free_port() } @names;
+my ($top, @names) = deploy();
 my @recover = ('recover', '--timeout', $PostgreSQL::Test::Utils::timeout_default);
 my $directory = sub { files("$top/certs") };
-delete @ENV{qw(PGUSER PGHOST PGPORT)};
 local $ENV{STORECTL_CERTS} = "$top/certs/admin";
-
-sub crash { my (@all) = @_; capture(qw(pg_ctl -m immediate stop -D), "$top/$_") for @all; return }
-sub start { my ($name) = @_; return capture(qw(pg_ctl start -l), "$top/log", '-D', "$top/$name") }
-
-END
-{
-	local $? = $?;
-	crash(grep { -e "$top/$_/postmaster.pid" } @names, 'rescue');
-}
-
-sub sql
-{
-	my ($name, $query) = @_;
-	my (undef, $out, $err) =
-	  capture(qw(psql -XAtq -d postgres -h), $top, '-p', $port{$name}, '-c', $query);
-
-	return "$out$err" =~ s/\n$//r;
-}
 
 sub await
 {
@@ -58,12 +37,6 @@ sub stop_applying
 	return kill('STOP', $pid) || die "no apply worker on $name";
 }
 
-succeeds([ 'certs', '-d', "$top/certs",
-		map { "$_=127.0.0.1:$port{$_}:" . PostgreSQL::Test::Cluster::get_free_port() } @names ],
-	'certs');
-succeeds([ 'init', "$top/certs/$_", '-D', "$top/$_", '-c', "unix_socket_directories=$top" ],
-	"init $_")
-  for @names;
 await($_, 'SELECT store.barrier() > 0') for @names;
 
 # Of two writes that a lacks, only b applies the first, and nobody the second.
@@ -102,7 +75,7 @@ my ($section) = $out =~ /see "(.*)" in disaster-recovery.md/;
 my ($rescue) = slurp_file("$FindBin::RealBin/../../doc/disaster-recovery.md") =~
   /^### \Q$section\E\n.*?^```sh\n(.*?)^```/ms;
 {
-	local @ENV{qw(PGHOST PGPORT PGDATABASE)} = ($top, $port{c}, 'postgres');
+	local @ENV{qw(PGHOST PGPORT PGDATABASE)} = ($top, port('c'), 'postgres');
 	($status) = capture('bash', '-ec', "cd $top\n" . ($rescue // 'false'));
 }
 is($status, 0, 'the documented rescue runs');

@@ -1,0 +1,54 @@
+# Three members that storectl certs and storectl init set up, each in a directory of its name.
+
+package InitCluster;
+
+use strict;
+use warnings;
+
+use Exporter qw(import);
+use File::Basename;
+use PostgreSQL::Test::Cluster;
+use PostgreSQL::Test::Utils;
+use Storectl qw(capture succeeds);
+
+our @EXPORT_OK = qw(deploy port crash start sql);
+
+my @names = qw(a b c);
+my ($top, %port);
+
+END
+{
+	local $? = $?;
+	crash(map { basename(dirname($_)) } glob "$top/*/postmaster.pid") if $top;
+}
+
+sub port { my ($name) = @_; return $port{$name} }
+sub crash { my (@all) = @_; capture(qw(pg_ctl -m immediate stop -D), "$top/$_") for @all; return }
+sub start { my ($name) = @_; return capture(qw(pg_ctl start -l), "$top/log", '-D', "$top/$name") }
+
+sub sql
+{
+	my ($name, $query) = @_;
+	my (undef, $out, $err) =
+	  capture(qw(psql -XAtq -d postgres -h), $top, '-p', $port{$name}, '-c', $query);
+
+	return "$out$err" =~ s/\n$//rx;
+}
+
+# Return the directory of the members, their sockets and "certs", and the members' names.
+sub deploy
+{
+	$top = PostgreSQL::Test::Utils::tempdir_short;
+	%port = map { $_ => PostgreSQL::Test::Cluster::get_free_port() } @names;
+	my @members =
+	  map { "$_=127.0.0.1:$port{$_}:" . PostgreSQL::Test::Cluster::get_free_port() } @names;
+
+	delete @ENV{qw(PGUSER PGHOST PGPORT)};
+	succeeds([ 'certs', '-d', "$top/certs", @members ], 'certs');
+	succeeds([ 'init', "$top/certs/$_", '-D', "$top/$_", '-c', "unix_socket_directories=$top" ],
+		"init $_")
+	  for @names;
+	return ($top, @names);
+}
+
+1;
