@@ -6,8 +6,9 @@
 
 Founds a new cluster from one member and rebuilds the others.  Without --from, it
 chooses a member only if that loses nothing that a reachable member has.  It never
-replaces a cluster that serves.  The command needs a superuser.  If it is
-interrupted, repeat it.  Exits with 4 if members are still missing afterwards.
+replaces a cluster that serves, and returns to a replaced one only with --from.  The
+command needs a superuser.  If it is interrupted, repeat it.  Exits with 4 if members
+are still missing afterwards.
 """
 
 import json
