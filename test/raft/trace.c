@@ -25,6 +25,7 @@
  *								(all but N and config may be missing)
  *		lead N CONFIG			all of CONFIG start, N wins term 1: said quietly
  *		timer N					time passes to N's deadline, and N acts on it
+ *		due N					how long it is until N's deadline
  *		wait MS					time passes
  *		deliver N>M [COUNT]		the oldest messages on this way arrive
  *		deliver all				until nothing is on its way
@@ -435,6 +436,8 @@ run(char *command)
 	}
 	else if (strcmp(words[0], "show") == 0)
 		show(node);
+	else if (strcmp(words[0], "due") == 0)
+		say("%llu is due in %llu ms", U(id_of(node)), U(raft_deadline(&node->raft) - now_ms));
 	else if (strcmp(words[0], "log") == 0)
 		say("%llu %s", U(id_of(node)),
 			range_text(&node->written, node->written.base + 1, node->written.last));

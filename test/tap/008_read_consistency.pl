@@ -131,11 +131,17 @@ for my $sql ($READ, 'SELECT op FROM store.put(' . StoreCluster::configmap('seen'
 	$leader->poll_query_until('postgres', "SELECT ($READ) = 'newer'") if $sql ne $READ;
 }
 my $newer = $leader->safe_psql('postgres', 'SELECT commit_index FROM store.status');
+# Only the first question is answered, so the second reader cannot see a later answer.
+my $raft_worker = $leader->safe_psql('postgres',
+	q{SELECT pid FROM pg_stat_activity WHERE backend_type = 'store raft worker'});
+kill 'STOP', $raft_worker;
 kill 'CONT', $link;
+is($waiting[0]->query_until(qr/\w\n/, ''), "new\n", 'the first reader gets its answer');
 $follower->poll_query_until('postgres', "SELECT last_index >= $newer FROM store.status");
 isnt( $follower->safe_psql('postgres', q{SELECT count(*) FROM pg_stat_activity
 		WHERE state = 'active' AND query ~ 'store\.get' AND pid <> pg_backend_pid()}),
 	'0', 'the answer to a question is none to a reader who came after a write');
+kill 'CONT', $raft_worker;
 $locker->query_safe('COMMIT');
 is($waiting[2]->query_until(qr/\w\n/, ''), "newer\n", 'who sees that');
 

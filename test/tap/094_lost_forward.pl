@@ -77,6 +77,18 @@ my $WORKER = q{SELECT pid FROM pg_stat_activity WHERE backend_type = 'store raft
 my $LEDGER = '{"apiVersion": "v1", "kind": "Ledger", "metadata": {"name": "one"}, "entries": []}';
 my $LENGTH = q{SELECT jsonb_array_length(object->'entries') FROM store.resources
 	WHERE kind = 'Ledger'};
+my $APPEND = q{patch('Ledger', 'one', '[{"op": "add", "path": "/entries/-", "value": 1}]',
+	type => 'json', api_version => 'v1')};
+
+# Write through the follower, and wait until the leader has applied that.
+sub write_behind
+{
+	my ($name) = @_;
+
+	begin_write($follower, 'put(' . StoreCluster::configmap($name, 1) . ')');
+	return $successor->poll_query_until('postgres',
+		"SELECT count(*) = 1 FROM store.resources WHERE name = '$name'");
+}
 
 $leader->safe_psql('postgres', "SELECT op FROM store.put('$LEDGER')");
 $follower->poll_query_until('postgres', $LENGTH, '0');
@@ -100,9 +112,7 @@ $successor->safe_psql('postgres',
 $holder->query_safe(q{BEGIN; SET LOCAL allow_system_table_mods = on;
 	SELECT FROM store.resources WHERE kind = 'Ledger' FOR UPDATE});
 $locker->query_safe('BEGIN; LOCK TABLE store.raft_state IN EXCLUSIVE MODE');
-begin_write($follower,
-	q{patch('Ledger', 'one', '[{"op": "add", "path": "/entries/-", "value": 1}]', type => 'json',
-		api_version => 'v1')});
+begin_write($follower, $APPEND);
 $follower->poll_query_until('postgres', 'SELECT waiting_requests = 1 FROM store.stat_raft');
 kill('CONT', $worker);
 $follower->poll_query_until('postgres', "SELECT count(*) = 1 FROM pg_locks
@@ -115,18 +125,27 @@ $locker->query_safe('COMMIT');
 # What the next worker asks for again is there before what comes after that.
 $follower->poll_query_until('postgres',
 	q{SELECT count(*) = 1 FROM store.resources WHERE name = 'large-1'});
-for my $name (qw(later latest))
-{
-	begin_write($follower, 'put(' . StoreCluster::configmap($name, 1) . ')');
-	$successor->poll_query_until('postgres',
-		"SELECT count(*) = 1 FROM store.resources WHERE name = '$name'");
-}
+write_behind($_) for qw(later latest);
 $holder->query_safe('COMMIT');
 $_->{run}->finish for @writes;
 is(join('', map { ${ $_->{output} } } @writes), "Patched\nCreated\nCreated\n",
 	'the writes are done');
 $cluster->wait_all_writable;
 is($_->safe_psql('postgres', $LENGTH), '1', 'the patch once, on ' . $_->name) for $cluster->nodes;
+
+# The raft worker ends when the patch is in the log, but not applied on its node.
+@writes = ();
+$holder->query_safe(q{BEGIN; SET LOCAL allow_system_table_mods = on;
+	SELECT FROM store.resources WHERE kind = 'Ledger' FOR UPDATE});
+begin_write($follower, $APPEND);
+$successor->poll_query_until('postgres', $LENGTH, '2');
+$worker = $follower->safe_psql('postgres', $WORKER);
+$follower->safe_psql('postgres', "SELECT pg_terminate_backend($worker, 10000)");
+write_behind($_) for qw(after last);
+$holder->query_safe('COMMIT');
+$_->{run}->finish for @writes;
+is(${ $writes[0]{output} }, "Patched\n", 'a write in the log outlasts its raft worker');
+is($successor->safe_psql('postgres', $LENGTH), '2', 'and is not proposed again');
 
 $_->quit for $locker, $holder;
 done_testing();

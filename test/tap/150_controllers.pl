@@ -57,6 +57,8 @@ sub answer
 {
 	my ($candidate) = @_;
 
+	StoreCluster::poll('an answer', sub { $candidate->{run}->pump_nb; return $candidate->{out} })
+	  or die 'the candidate was not woken';
 	$candidate->{run}->finish;
 	return $candidate->{out} =~ s/\n//r;
 }
