@@ -1,12 +1,14 @@
 """Run the long suites on the current commit, and print one table of their results.
 
-Parts that have a result for the same git tree are not repeated, so the command resumes after
+Parts that have a result for the same source are not repeated, so the command resumes after
 an interruption.  The exit status is 0 only if every suite has passed.
 """
 
 import fcntl
+import hashlib
 import multiprocessing
 import os
+import re
 import subprocess
 import sys
 import time
@@ -18,6 +20,9 @@ import running
 from results import Results
 from running import PASSED, Part, output_of
 from suites import suites
+
+# Top-level names that no installed program is built from.  Everything else is the source.
+NOT_SOURCE = re.compile(r"bench|doc|expected|scripts|sql_tests|test|.*\.md")
 
 
 def parse_arguments() -> Namespace:
@@ -34,6 +39,12 @@ def clean_commit() -> str:
     if changes := output_of("git", "status", "--porcelain", "--untracked-files=normal"):
         sys.exit(f"release-check: commit or remove these changes first:\n{changes}")
     return output_of("git", "rev-parse", "HEAD")
+
+
+def source_of(commit: str) -> str:
+    entries = output_of("git", "ls-tree", commit).splitlines()
+    source = [entry for entry in entries if not NOT_SOURCE.fullmatch(entry.partition("\t")[2])]
+    return hashlib.sha256("\n".join(source).encode()).hexdigest()[:16]
 
 
 def select(plan: dict[str, dict[str, Part]], names: list[str]) -> dict[str, Part]:
@@ -92,7 +103,9 @@ def run_parts(parts: dict[str, Part], commit: str, results: Results, *, retry: b
 def report(plan: dict[str, dict[str, Part]], commit: str, results: Results) -> bool:
     """Print the table, and return whether every suite has passed."""
     names = {suite: list(parts) for suite, parts in plan.items()}
-    print(f"\nTree {results.directory.name}, commit {commit[:12]}\n\n{results.table(names)}\n")
+    print(f"\nSource {results.directory.name}, commit {commit[:12]}\n\n{results.table(names)}\n")
+    if others := sorted(results.commits() - {commit}):
+        print(f"Some parts ran on the same source in {' '.join(other[:12] for other in others)}.")
     if failed := [name for name in select(plan, []) if results.verdict(name) not in (PASSED, None)]:
         print(f"Did not pass: {' '.join(failed)}. The logs are in {results.directory}.")
         print('To repeat these parts, run "make release-check RETRY=1".')
@@ -113,16 +126,16 @@ def main() -> int:
         print("\n".join(f"{name}\t{part.command}" for name, part in selected.items()))
         return 0
     commit = clean_commit()
-    tree = output_of("git", "rev-parse", f"{commit}^{{tree}}")
-    results = Results(Path(os.environ["STORE_CACHE"], "release-check", tree))
+    source = source_of(commit)
+    results = Results(Path(os.environ["STORE_CACHE"], "release-check", source), select(plan, []))
     try:
         if not options.table:
             run_parts(selected, commit, results, retry=options.retry)
     finally:
         has_passed = report(plan, commit, results)
     # The table would be taken for that of the checkout.
-    if output_of("git", "rev-parse", f"{clean_commit()}^{{tree}}") != tree:
-        sys.exit("release-check: the checkout has changed; these results are for an earlier tree")
+    if clean_commit() != commit:
+        sys.exit("release-check: the checkout has changed; this table is for an earlier commit")
     return 0 if has_passed else 1
 
 

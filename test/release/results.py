@@ -1,40 +1,46 @@
-"""Keeps the results for one git tree, and formats them as a table.
+"""Keeps the results for one source, and formats them as a table.
 
 Each part has a file NAME.json with all of its finished attempts, and a log NAME-N.log for each
-attempt, including the interrupted ones.
+attempt, including the interrupted ones.  Attempts with an earlier command do not count.
 """
 
 import itertools
 import json
 import os
+from dataclasses import astuple
 from pathlib import Path
 
 from counting import Counts
-from running import PASSED, Attempt
+from running import PASSED, Attempt, Part
 
 HEADER = ["Suite", "Result", "Parts", "Passed", "Failed", "Skipped", "Minutes", "Retries"]
 
 
 class Results:
-    def __init__(self, directory: Path) -> None:
+    def __init__(self, directory: Path, parts: dict[str, Part]) -> None:
         self.directory = directory
+        self.parts = parts
 
     def attempts(self, part: str) -> list[Attempt]:
         path = self.directory / f"{part}.json"
         try:
             rows = json.loads(path.read_text())
-            return [Attempt(verdict, Counts(*counts), seconds) for verdict, counts, seconds in rows]
+            attempts = [Attempt(verdict, Counts(*counts), *rest) for verdict, counts, *rest in rows]
         except FileNotFoundError:
             return []
         except (TypeError, ValueError) as error:
             raise OSError(f"{path} is corrupt; remove it to repeat {part}") from error
+        return [a for a in attempts if a.command_digest == self.parts[part].digest()]
+
+    def commits(self) -> set[str]:
+        return {attempts[-1].commit for attempts in map(self.attempts, self.parts) if attempts}
 
     def verdict(self, part: str) -> str | None:
         attempts = self.attempts(part)
         return attempts[-1].verdict if attempts else None
 
     def record(self, part: str, attempt: Attempt) -> None:
-        rows = [(a.verdict, a.counts, a.seconds) for a in (*self.attempts(part), attempt)]
+        rows = [astuple(a) for a in (*self.attempts(part), attempt)]
         new = self.directory / f"{part}.new"
         with new.open("w") as file:
             json.dump(rows, file)

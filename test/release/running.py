@@ -1,5 +1,6 @@
 """Runs one part of a suite in a fresh clone, and leaves no process behind."""
 
+import hashlib
 import os
 import re
 import signal
@@ -35,12 +36,17 @@ class Part:
     min_tests: int = 1
     limit_minutes: float = 120
 
+    def digest(self) -> str:
+        return hashlib.sha256(self.command.encode()).hexdigest()[:8]
+
 
 @dataclass(frozen=True)
 class Attempt:
     verdict: str
     counts: Counts
     seconds: float
+    commit: str
+    command_digest: str
 
 
 def environment() -> dict[str, str]:
@@ -143,4 +149,4 @@ def run(part: Part, commit: str, log: Path, link: Path) -> Attempt:
     verdict = judge(part, status, counts)
     if verdict == PASSED:
         remove_scratch(link)
-    return Attempt(verdict, counts, time.monotonic() - started)
+    return Attempt(verdict, counts, round(time.monotonic() - started), commit, part.digest())

@@ -41,12 +41,12 @@ sub commit
 		  . '--allow-empty -m test');
 }
 
-# Commit suites, each given as a name and its parts in Python.
+# Commit a new source with these suites, each given as a name and its parts in Python.
 sub define
 {
 	my (@suites) = @_;
 
-	shell('printf %s "$1" >test/release/suites.py; : >~/ran', <<"PYTHON");
+	shell('printf %s "$1" >test/release/suites.py; echo >>source.c; : >~/ran', <<"PYTHON");
 from counting import count_prove, count_tap
 from running import Part
 def good(name, first=":"):
@@ -94,15 +94,21 @@ is(ran(), 'a2 a1 b1', 'each part ran once');
 is(shell('ls ~/tmp'), '', 'parts that pass leave no files');
 like(check('c'), qr/\Arelease-check: no suite or part "c".*^exit 1/ms, 'an unknown name');
 
+my $first = shell('git rev-parse --short=12 HEAD') =~ s/\n//r;
+shell('touch README.md test/new.pl');
 commit();
-like(check() . ran(), qr/^exit 0\z/m, 'another commit of the same tree keeps the results');
+like(check() . ran(), qr/^Some parts ran on the same source in $first\..*^exit 0\z/ms,
+	'a change to tests or documentation keeps the results, and names their commit');
+shell('sed -i s/b1/b2/ test/release/suites.py');
+commit();
+like(check() . ran(), qr/^exit 0b2\z/m, 'a part whose command has changed runs again');
 for my $change ('touch new', 'echo >>.gitignore', 'touch new; git add new')
 {
 	shell("rm -f new; git checkout -q .; $change");
 	like(check(), qr/\Arelease-check: commit or remove.*^exit 1/ms, "refused after: $change");
 }
 commit();
-like(check('--table'), qr/^0 of 2 suites passed\.\nexit 1/m, 'another tree has no results');
+like(check('--table'), qr/^0 of 2 suites passed\.\nexit 1/m, 'another source has no results');
 
 check('b');
 shell('for file in ~/cache/release-check/*/b.1.json; do echo "[[" >"$file"; done');
@@ -118,7 +124,7 @@ shell('touch ignored');
 define(qq{a=[good("a", "touch $repository/late")]});
 like(check(), qr/commit or remove.*^exit 1/ms, 'an edit during the run fails it');
 define(qq{a=[good("a", "cd $repository; git checkout -q HEAD^")]});
-like(check(), qr/the checkout has changed.*^exit 1/ms, 'so does a switch to another tree');
+like(check(), qr/the checkout has changed.*^exit 1/ms, 'so does a switch to another commit');
 
 # Verdicts: the output of a part, and the result, parts, passed, failed and skipped tests.
 my %TAP = (
