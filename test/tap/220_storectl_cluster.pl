@@ -214,6 +214,9 @@ succeeds([ @admin, qw(member remove d --yes) ], 'remove');
 # A mistyped address costs no member.
 fails([ @admin, qw(member replace --yes), "c=$address{d}" =~ s/127.0.0.1/127.0.0.2/r ],
 	1, qr/is healthy/, 'a healthy member is not replaced by an absent server');
+fails([ @admin, qw(member replace --yes), "cc=$address{d}" ],
+	1, qr/"cc" is not a member/, 'a mistyped name is not replaced');
+ok(!-e "$certs/cc", 'and gets no certificate');
 
 # Member b moves to other ports, and keeps its data.
 system_or_bail('cp', '-R', "$certs/b", "$top/former b");

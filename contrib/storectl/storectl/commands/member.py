@@ -8,10 +8,11 @@
   storectl member remove d
   storectl member sync --from a
 
-These commands need a superuser, and are safe to repeat.  They keep
-store.initial_cluster current on all members, and also the directory of
-"storectl certs" if --certs is inside it.  In a cluster that was set up by hand,
-start the new server first; it must preload store and accept the same login.
+These commands need a superuser, and are safe to repeat; "replace" then rebuilds
+the member again.  They keep store.initial_cluster current on all members, and
+also the directory of "storectl certs" if --certs is inside it.  In a cluster
+that was set up by hand, start the new server first; it must preload store and
+accept the same login.
 """
 
 from argparse import ArgumentParser, Namespace
@@ -259,6 +260,9 @@ def replace(options: Namespace) -> Exit:
         if member is None and name in change.entries:
             member = Member(name, *change.entries[name], 2379)
     target = change.reach(member)
+    if not (target or change.current or change.listed or name in change.entries):
+        hint = 'Check the name with "storectl status". For a new one, use "storectl member add".'
+        raise CommandError(f'"{name}" is not a member', hint)
     if member and change.authority:
         issuing.check(issuing.Request(change.authority, members=[member]))  # fail before evicting
     if target is None and change.is_healthy():
