@@ -59,6 +59,9 @@ is_deeply(
 my $before = sql($ACCESS);
 fails([ qw(grant app), @{ $_->[0] } ], $_->[1], $_->[2], "@{ $_->[0] } is refused")
   for [ [qw(write --any-origin)], 2, qr/--any-origin does not apply/ ],
+  [ [qw(read --api-group v1)], 2, qr/not an API group/ ],
+  [ [qw(write --api-group apps/v1)], 2, qr/not an API group/ ],
+  [ [qw(read --api-group v1 --revoke)], 1, qr/no such grant/ ],
   [ [qw(read-keys --hex --key 0g)], 2, qr/not hexadecimal/ ],
   [ [qw(peer --member other)], 1, qr/not a member/ ],
   [ [qw(peer --member 99)], 1, qr/not a member/ ],

@@ -105,7 +105,8 @@ refuses(\&everything, [ qw(snapshot restore -y --prefix /green/), $full, @blue ]
 refuses(\&everything, [ qw(snapshot restore -y), $own, @admin ], 1, qr/with \s --prefix/x,
 	'the file of a prefix as a whole store');
 
-succeeds([ qw(quota set /blue/ --max-keys 152), @admin ], 'storectl sets a quota');
+like(succeeds([ qw(quota set /blue/ --max-keys 152), @admin ], 'storectl sets a quota'),
+	qr/keys 152, size unlimited/, 'and names the limit that was left out');
 like(succeeds([ qw(quota list), @blue ], 'and lists it'), qr{^/blue/ \s+ 152 \s+ 152 \s .* full$}mx,
 	'as full');
 sql(q{REVOKE SELECT ON store.quotas FROM blue; SELECT store.set_quota('/green/')});

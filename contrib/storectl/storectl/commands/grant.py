@@ -100,6 +100,10 @@ def call(options: Namespace) -> tuple[str, dict[str, object]]:
             raise CommandError(f'--{option} does not apply to "{options.access}"', code=Exit.USAGE)
     if options.revoke and options.access == "peer":
         raise CommandError('"peer" cannot be revoked on its own', DROP_OWNED, Exit.USAGE)
+    group = options.api_group or ""
+    if not options.revoke and (group == "v1" or "/" in group):
+        hint = 'Use the part before the slash, or "" for the core group.'
+        raise CommandError(f'"{group}" is an API version, not an API group', hint, Exit.USAGE)
     if options.hex:
         scope = {name: from_hex(value) for name, value in scope.items()}
     if options.any_origin:

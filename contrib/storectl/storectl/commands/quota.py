@@ -14,7 +14,7 @@ from argparse import ArgumentParser, Namespace
 from storectl import arguments
 from storectl.database import Session, connect
 from storectl.errors import CommandError, Exit
-from storectl.output import Table, report, warn
+from storectl.output import Table, printable, report, warn
 
 HEADER = ("PREFIX", "KEYS", "MAX KEYS", "SIZE", "MAX SIZE", "STATUS")
 QUOTAS = """
@@ -53,7 +53,8 @@ def set_quota(options: Namespace) -> Exit:
     limits = {"max_keys": options.max_keys, "max_size": options.max_size}
     query = "SELECT store.set_quota(%s, %s, %s)"
     open_session(options).rows(query, options.prefix, *limits.values())
-    report(options, limits, "the quota is set")
+    keys, size = ("unlimited" if limit is None else limit for limit in limits.values())
+    report(options, limits, printable(f"the quota is set: keys {keys}, size {size}"))
     return Exit.OK
 
 
