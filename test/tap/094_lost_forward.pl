@@ -133,12 +133,14 @@ is(join('', map { ${ $_->{output} } } @writes), "Patched\nCreated\nCreated\n",
 $cluster->wait_all_writable;
 is($_->safe_psql('postgres', $LENGTH), '1', 'the patch once, on ' . $_->name) for $cluster->nodes;
 
-# The raft worker ends when the patch is in the log, but not applied on its node.
+# The raft worker ends when the patch is in the log, but not applied on its node.  Only the
+# leader that appended it would recognize a repetition, so another one takes over.
 @writes = ();
 $holder->query_safe(q{BEGIN; SET LOCAL allow_system_table_mods = on;
 	SELECT FROM store.resources WHERE kind = 'Ledger' FOR UPDATE});
 begin_write($follower, $APPEND);
 $successor->poll_query_until('postgres', $LENGTH, '2');
+$successor->safe_psql('postgres', "SELECT store.transfer_leadership('" . $leader->name . "')");
 $worker = $follower->safe_psql('postgres', $WORKER);
 $follower->safe_psql('postgres', "SELECT pg_terminate_backend($worker, 10000)");
 write_behind($_) for qw(after last);

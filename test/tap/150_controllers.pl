@@ -9,7 +9,8 @@ use PostgreSQL::Test::Utils;
 use StoreCluster;
 use Test::More;
 
-my $cluster = StoreCluster->new;
+# PostgreSQL leaves that timer running after the login, and its signal would wake a candidate.
+my $cluster = StoreCluster->new(conf => "authentication_timeout = '10min'\n");
 my $leader = $cluster->wait_for_leader;
 my ($one, $two) = $cluster->others($leader);
 
