@@ -23,8 +23,10 @@ BEGIN
 		RAISE 'argument "role" must not be null' USING ERRCODE = 'null_value_not_allowed';
 	END IF;
 	-- Let open transactions finish, but not for so long that one could prevent a revocation.
-	PERFORM store_internal.lock_policy_tables(tables, clock_timestamp()
-		+ least(nullif(current_setting('lock_timeout')::interval, '0'), '10 s'));
+	-- Include the tables of other grants.  If a later one in this transaction had to wait for
+	-- them, their holder could be waiting for ours, and polling hides that deadlock.
+	PERFORM store_internal.lock_policy_tables('{resources, events, keys, key_events}' || tables,
+		clock_timestamp() + least(nullif(current_setting('lock_timeout')::interval, '0'), '10 s'));
 	FOREACH tab IN ARRAY tables LOOP
 		-- two grants at a time must not forget each other
 		EXECUTE format('LOCK TABLE store.%I IN ACCESS EXCLUSIVE MODE', tab);

@@ -85,4 +85,22 @@ StoreCluster::poll('the revocation', sub {
 is(output_of($job), '', 'a transaction that stays open does not prevent a revocation');
 $editor->{run}->kill_kill;
 
+sql(q{ALTER SYSTEM SET store.max_apply_delay = '10min'});
+$node->restart;
+sql('SELECT store.barrier()');
+my $granter = $node->background_psql('postgres', on_error_stop => 0);
+$granter->query_safe(q{BEGIN; SELECT store.grant_keys('viewer', 'read')});
+$job = start_waiting(q{SELECT FROM store_internal.etcd_call('KV/Put', '\x0a016b120176')},
+	q{backend_type = 'store apply worker' AND wait_event_type = 'Lock'});
+is(sql(q{SELECT count(*) FROM pg_locks JOIN pg_stat_activity USING (pid)
+	WHERE backend_type = 'store apply worker' AND granted
+		AND relation = 'store.resources'::regclass}),
+	0, 'a write that waits for a grant on keys holds no lock that another grant needs');
+$granter->query(q{SELECT store.grant_write('viewer'); COMMIT});
+$granter->quit;
+output_of($job);
+is(sql(q{SELECT count(*), (SELECT count(*) FROM store.keys) FROM pg_policies
+	WHERE tablename IN ('resources', 'keys') AND roles = '{viewer}' AND qual !~ 'Pod'}),
+	'2|1', 'so that both grants and the write take effect');
+
 done_testing();
