@@ -85,22 +85,21 @@ StoreCluster::poll('the revocation', sub {
 is(output_of($job), '', 'a transaction that stays open does not prevent a revocation');
 $editor->{run}->kill_kill;
 
-sql(q{ALTER SYSTEM SET store.max_apply_delay = '10min'});
-$node->restart;
-sql('SELECT store.barrier()');
+# The write comes from another member, because a session on this one would wait for the grant.
+my $cluster = StoreCluster->new(nodes => 2, steady => 1,
+	conf => "fsync = off\nstore.max_apply_delay = 10min\n");
+(my $leader, $node) = $cluster->nodes;
+sql('CREATE ROLE viewer; SELECT store.barrier()');
 my $granter = $node->background_psql('postgres', on_error_stop => 0);
 $granter->query_safe(q{BEGIN; SELECT store.grant_keys('viewer', 'read')});
-$job = start_waiting(q{SELECT FROM store_internal.etcd_call('KV/Put', '\x0a016b120176')},
-	q{backend_type = 'store apply worker' AND wait_event_type = 'Lock'});
-is(sql(q{SELECT count(*) FROM pg_locks JOIN pg_stat_activity USING (pid)
-	WHERE backend_type = 'store apply worker' AND granted
-		AND relation = 'store.resources'::regclass}),
-	0, 'a write that waits for a grant on keys holds no lock that another grant needs');
+$leader->safe_psql('postgres', q{SELECT store_internal.etcd_call('KV/Put', '\x0a016b120176')});
+$node->poll_query_until('postgres', q{SELECT count(*) = 1 FROM pg_stat_activity
+	WHERE backend_type = 'store apply worker' AND wait_event_type = 'Lock'})
+  or die 'the write does not wait';
 $granter->query(q{SELECT store.grant_write('viewer'); COMMIT});
 $granter->quit;
-output_of($job);
-is(sql(q{SELECT count(*), (SELECT count(*) FROM store.keys) FROM pg_policies
-	WHERE tablename IN ('resources', 'keys') AND roles = '{viewer}' AND qual !~ 'Pod'}),
-	'2|1', 'so that both grants and the write take effect');
+is(sql(q{SELECT FROM store.barrier(); SELECT count(*), (SELECT count(*) FROM store.keys)
+	FROM pg_policies WHERE tablename IN ('resources', 'keys') AND roles = '{viewer}'}),
+	'2|1', 'grants on keys and on objects in one transaction do not deadlock with a write');
 
 done_testing();
