@@ -109,24 +109,6 @@ endif
 -include $(sort $(wildcard test/*/*.mk contrib/*/*.mk))
 
 # TAP tests start servers of their own with what is installed in $(bindir).
-# The longest ones come first, so that nobody waits for one of them at the end.
-TAP_LONGEST = $(patsubst %,test/tap/%.pl,093_torture 060_copy 071_amnesia_peers \
-	480_operator_torture \
-	136_etcd_locks 103_docs 070_amnesia 030_determinism 007_lifecycle 051_membership_refusals \
-	160_rolling_upgrade 220_storectl_cluster 211_founding_faults 380_access_matrix)
-TAP_TESTS_FILES = $(filter-out $(if $(TAP_SHORT),$(TAP_LONG)),$(TAP_LONGEST) \
-	$(filter-out $(TAP_LONGEST),$(sort $(wildcard test/tap/*.pl))))
-
-# These do not fit into the 30 minutes of scripts/check, which sets TAP_SHORT.
-TAP_LONG = $(patsubst %,test/tap/%.pl,060_copy 093_torture 070_amnesia 033_soak)
-.PHONY: tap-long
-tap-long:
-	$(MAKE) tap PROVE_TESTS='$(TAP_LONG)'
-
-.PHONY: list-tap
-list-tap:
-	@echo $(TAP_TESTS_FILES)
-
 .PHONY: tap
 tap: build/raft/raft_replay
 	rm -rf '$(CURDIR)/tmp_check' && $(MKDIR_P) '$(CURDIR)/tmp_check'
