@@ -57,6 +57,7 @@ bench_settings()
 		checkpoint_timeout = 30s
 		checkpoint_completion_target = 0.5
 		bgwriter_flush_after = 0
+		backend_flush_after = 1MB
 		unix_socket_directories = '$WORKSHOP'
 		${SETTING:-}
 	CONF

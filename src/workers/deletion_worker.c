@@ -44,6 +44,9 @@
 /* How many WAL segments are to exist after the current one. */
 #define WAL_SEGMENTS_AHEAD	2
 
+/* We flush our WAL after so many bytes.  Otherwise other clients' commits would have to. */
+#define MAX_UNFLUSHED	(512 * 1024)
+
 static uint64 my_index;
 
 static void
@@ -132,7 +135,8 @@ check_still_wanted(void)
 
 /*
  * A deletion can use up the recycled WAL segments.  The next process to flush WAL would then
- * create a segment while it holds WALWriteLock, and all writes would wait for that.
+ * create a segment while it holds WALWriteLock, and all writes would wait for that.  Create one
+ * at a time, so that a rest follows each.
  */
 static void
 preallocate_wal(void)
@@ -148,7 +152,7 @@ preallocate_wal(void)
 	MyProc->delayChkptFlags |= DELAY_CHKPT_START;
 	XLByteToSeg(GetXLogInsertRecPtr(), current, wal_segment_size);
 	last = Max(last, current);
-	while (last < current + WAL_SEGMENTS_AHEAD)
+	if (last < current + WAL_SEGMENTS_AHEAD)
 		close(XLogFileInit(++last, GetWALInsertionTimeLine()));
 	MyProc->delayChkptFlags &= ~DELAY_CHKPT_START;
 }
@@ -175,6 +179,9 @@ give_way(void)
 	static int64 rest_us;		/* short delays add up */
 	uint64		applied = pg_atomic_read_u64(&progress->applied_index);
 
+	preallocate_wal();
+	if (XactLastRecEnd > GetFlushRecPtr(NULL) + MAX_UNFLUSHED)
+		XLogFlush(XactLastRecEnd);
 	if (idle_before != 0 && applied + MIN_DELETION_GAP / 2 < my_index)
 		rest_us += (idle_us() - idle_before) * REST_FACTOR;
 	if (rest_us >= 1000)
@@ -183,7 +190,6 @@ give_way(void)
 		rest_us %= 1000;
 	}
 	check_still_wanted();
-	preallocate_wal();
 	idle_before = idle_us();
 }
 

@@ -13,10 +13,13 @@ from storectl.cluster_id import founding_time
 from storectl.errors import CommandError
 from storectl.files import sync_directory, write_file
 from storectl.output import progress
-from storectl.snapshot_file import SnapshotFile
+from storectl.snapshot_file import MEGABYTE, SnapshotFile
 
 PART_PREFIX = ".storectl-snapshot-part-"
 METRIC = "store_backup_last_success_timestamp_seconds"
+
+# Syncing a whole file at once would stall the commits of a member on the same disk.
+MAX_UNSYNCED_BYTES = 4 * MEGABYTE
 
 
 def delete_abandoned_parts(directory: Path) -> None:
@@ -39,7 +42,12 @@ def received(directory: Path, chunks: Iterable[bytes]) -> Iterator[SnapshotFile]
     with os.fdopen(descriptor, "wb") as stream:
         try:
             fcntl.flock(stream, fcntl.LOCK_EX)
-            stream.writelines(chunks)
+            unsynced = 0
+            for chunk in chunks:
+                unsynced += stream.write(chunk)
+                if unsynced >= MAX_UNSYNCED_BYTES:
+                    os.fsync(descriptor)
+                    unsynced = 0
             stream.flush()
             os.fsync(descriptor)
             yield SnapshotFile.verify(Path(name))

@@ -97,6 +97,8 @@ def initial_settings(server: Server) -> dict[str, str]:
     }
     for name, minimum in WAL_MINIMUM_MB.items():
         settings[name] = f"{max(minimum, int(server.setting(name)))}MB"
+    if server.setting("backend_flush_after") == "0":
+        settings["backend_flush_after"] = "1MB"
     if server.setting("wal_buffers") == "-1":
         settings["wal_buffers"] = WAL_BUFFERS
     if all(server.setting(name) == default for name, (default, _) in CHECKPOINTS.items()):
