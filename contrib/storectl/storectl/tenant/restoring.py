@@ -6,6 +6,7 @@ no progress to keep: a repeated command finds fewer differences.
 
 import hashlib
 import tempfile
+import time
 from argparse import Namespace
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator
@@ -26,7 +27,8 @@ from storectl.tenant.records import Key, Lease
 from storectl.tenant.sources import Scope
 
 BATCH_REQUESTS = 100
-BATCH_BYTES = 1_000_000
+BATCH_BYTES = 250_000
+MAX_REST_SECONDS = 0.1
 PROGRESS_KEYS = 10_000
 SHOWN_DIRECTORIES = 40
 ACTIONS = ("create", "replace", "delete", "keep")
@@ -170,12 +172,15 @@ def write(session: Session, plan: Plan, file: SnapshotFile, prefix: bytes) -> No
         if not choice.exists:
             calls.call("Lease/LeaseGrant", id=choice.id, ttl=choice.ttl)
     for batch in batches(operations(plan, file, prefix)):
+        start = time.monotonic()
         for answer in calls.submit("KV/Txn", batch):
             # check_result() reports the keys of a lease that has ended.
             if not answer.endswith(b"requested lease not found"):
                 decode("KV/Txn", answer)
         if done // PROGRESS_KEYS != (done := done + len(batch)) // PROGRESS_KEYS:
             progress(f"wrote {done} keys")
+        # Other tenants' writes wait behind a batch, so leave half of the time to them.
+        time.sleep(min(time.monotonic() - start, MAX_REST_SECONDS))
 
 
 def check_result(session: Session, plan: Plan, scope: Scope) -> None:
