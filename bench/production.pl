@@ -473,7 +473,7 @@ my %cases = (
 	delete => [ \&deletion, 3, 'etcd' ],
 	revoke => [ \&deletion, 3, 'etcd' ],
 	resume => [ \&resume, 3, 'etcd' ],
-	tenants => [ sub { drill($cluster, @systems) }, 3, 'etcd' ]);
+	tenants => [ sub { create_wal_files(); drill($cluster, @systems) }, 3, 'etcd' ]);
 my ($case, @setup) = @{ $cases{ $ENV{BENCH_CASE} } // croak "unknown case $ENV{BENCH_CASE}" };
 
 slow_down(@{ $DELAYS{ $ENV{BENCH_CASE} } }) if $DELAYS{ $ENV{BENCH_CASE} };
