@@ -29,7 +29,7 @@
 /* The gap has one entry for so many of these bytes, which take longer than a typical write. */
 #define BYTES_PER_ENTRY	8192
 
-#define TEND_KEYS		64
+#define TEND_KEYS		16
 
 /* Fields of a KEY_SCHEDULE request, and the further ones of the pending record. */
 enum

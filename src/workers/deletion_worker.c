@@ -33,6 +33,7 @@
 #include "storage/log_store.h"
 #include "storage/proc.h"
 #include "storage/state_machine.h"
+#include "utils/guc.h"
 
 /* How often the deletion worker looks whether it is in the way. */
 #define LOOK_MS		200
@@ -212,6 +213,9 @@ store_deletion_main(Datum arg)
 	LogEntry	entry;
 
 	worker_start(WORKER_DELETION, "off");
+
+	/* We evict the dirty pages of other writers.  Write them back in small steps, between rests. */
+	SetConfigOption("backend_flush_after", "64kB", PGC_SUSET, PGC_S_OVERRIDE);
 	my_index = deletion_status().index;
 	if (!deletion_status_move(my_index, DELETION_WANTED, DELETION_PREPARING))
 		proc_exit(0);
