@@ -6,7 +6,7 @@
 CREATE OR REPLACE FUNCTION store_internal.lock_policy_tables(
 	tables text[] DEFAULT '{resources, events, keys, key_events, raft_state}',
 	deadline timestamptz DEFAULT 'infinity')
-RETURNS void
+RETURNS boolean
 LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 SET lock_timeout = '50ms'
@@ -16,12 +16,13 @@ BEGIN
 		BEGIN
 			EXECUTE (SELECT 'LOCK ' || string_agg(format('store.%I', tab), ', ')
 				FROM unnest(tables) AS tab);
-			RETURN;
+			RETURN true;
 		EXCEPTION
 			WHEN lock_not_available THEN
 				PERFORM pg_sleep(0.1);
 		END;
 	END LOOP;
+	RETURN false;
 END
 $$;
 COMMENT ON FUNCTION store_internal.lock_policy_tables IS

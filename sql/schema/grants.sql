@@ -2,6 +2,53 @@
 -- applies the policies to reads.  Writes are checked against them before they are proposed; see
 -- src/storage/row_policy.h.
 
+CREATE OR REPLACE FUNCTION store_internal.end_blocker(pid integer)
+RETURNS void
+LANGUAGE C VOLATILE STRICT
+AS 'MODULE_PATHNAME', 'store_end_blocker';
+COMMENT ON FUNCTION store_internal.end_blocker IS
+	'cancel a session that keeps a grant waiting, and terminate it at the next call';
+
+-- Let open transactions finish, but not for so long that one could prevent a revocation.  Queuing
+-- behind it is not enough: we may by then hold a table that a worker needs, and be canceled.
+CREATE OR REPLACE FUNCTION store_internal.lock_for_grant(tables text[])
+RETURNS void
+LANGUAGE plpgsql VOLATILE
+SET search_path = pg_catalog, pg_temp
+AS $$
+DECLARE
+	patience CONSTANT interval := '10 s';
+	timeout interval := nullif(current_setting('lock_timeout')::interval, '0');
+	began timestamptz := clock_timestamp();
+	parents regclass[] := ARRAY(SELECT format('store.%I', tab) FROM unnest(tables) AS tab);
+BEGIN
+	IF store_internal.lock_policy_tables(tables, began + least(timeout, patience)) THEN
+		RETURN;
+	END IF;
+	FOR attempt IN 1 .. 2 LOOP
+		EXIT WHEN timeout <= patience;
+		PERFORM pg_stat_clear_snapshot();
+		PERFORM store_internal.end_blocker(pid)
+		FROM pg_locks JOIN pg_stat_activity USING (pid)
+		WHERE backend_type = 'client backend' AND datname = current_database()
+			AND xact_start < began AND pid <> pg_backend_pid() AND granted
+			AND (relation = ANY (parents)
+				OR relation IN (SELECT inhrelid FROM pg_inherits WHERE inhparent = ANY (parents)))
+		GROUP BY pid
+		-- That would be another grant, or an update of the extension.
+		HAVING every(mode <> 'AccessExclusiveLock');
+		IF store_internal.lock_policy_tables(tables, clock_timestamp() + '0.5 s') THEN
+			RETURN;
+		END IF;
+	END LOOP;
+	-- Short transactions that overlap never leave the tables free, and autovacuum yields only to
+	-- a longer wait.
+	EXECUTE 'LOCK ' || array_to_string(parents, ', ');
+END
+$$;
+COMMENT ON FUNCTION store_internal.lock_for_grant IS
+	'lock tables that have the policies of grants, and end transactions that stay in the way';
+
 -- One policy serves all roles that were granted the same, so its name depends on no
 -- role and means the same after a restore.
 CREATE OR REPLACE FUNCTION store_internal.set_policy(granted boolean, verb text, role regrole,
@@ -22,14 +69,11 @@ BEGIN
 	IF role IS NULL THEN
 		RAISE 'argument "role" must not be null' USING ERRCODE = 'null_value_not_allowed';
 	END IF;
-	-- Let open transactions finish, but not for so long that one could prevent a revocation.
+	-- Two grants at a time must not forget each other.
 	-- Include the tables of other grants.  If a later one in this transaction had to wait for
 	-- them, their holder could be waiting for ours, and polling hides that deadlock.
-	PERFORM store_internal.lock_policy_tables('{resources, events, keys, key_events}' || tables,
-		clock_timestamp() + least(nullif(current_setting('lock_timeout')::interval, '0'), '10 s'));
+	PERFORM store_internal.lock_for_grant('{resources, events, keys, key_events}' || tables);
 	FOREACH tab IN ARRAY tables LOOP
-		-- two grants at a time must not forget each other
-		EXECUTE format('LOCK TABLE store.%I IN ACCESS EXCLUSIVE MODE', tab);
 		before := (SELECT polroles FROM pg_policy
 			WHERE polrelid = ('store.' || tab)::regclass AND polname = policy);
 		others := (SELECT string_agg(r::text, ', ') FROM unnest(before) AS r WHERE r <> role);

@@ -117,8 +117,10 @@ typedef bool TU_UpdateIndexes;
 #if PG_VERSION_NUM >= 160000
 #define store_owns_database(database, role) \
 	object_ownercheck(DatabaseRelationId, database, role)
+#define store_owns_table(table, role) object_ownercheck(RelationRelationId, table, role)
 #else
 #define store_owns_database(database, role) pg_database_ownercheck(database, role)
+#define store_owns_table(table, role) pg_class_ownercheck(table, role)
 #endif
 
 /*

@@ -48,6 +48,10 @@ static const struct
 		"that write for longer than store.max_apply_delay.",
 		"Repeat the statement."
 	},
+	[END_BLOCKS_GRANT] = {
+		"The transaction had read the store's tables, and kept a grant or revocation waiting.",
+		"Keep read transactions short."
+	},
 	[END_BLOCKS_CLEANING] = {
 		"The session kept the store from emptying tables of its history or log, which had grown far beyond their limit.",
 		"Read in short transactions, or raise store.history_size."

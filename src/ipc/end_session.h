@@ -18,6 +18,7 @@ typedef enum EndReason
 	END_NO_REASON,
 	END_BLOCKS_WORKER,			/* holds a lock that a worker waits for */
 	END_BLOCKS_WRITER,			/* waits for a lock whose holder awaits a write */
+	END_BLOCKS_GRANT,			/* holds a lock that a grant or revocation waits for */
 	END_BLOCKS_CLEANING,		/* reads what is to be emptied, for too long */
 	END_RETAINS_DEAD_ROWS,		/* more than store.max_bloat */
 	END_MAY_NOT_LISTEN,			/* lost the right to a channel of the store */

@@ -256,6 +256,7 @@ my @calls = (
 	q{SELECT store.revoke_admin('owner'), store.grant_monitor('owner'),
 		store.revoke_monitor('owner')},
 	q{SELECT store.channel('', 'Pod'), store.read_access(), store_internal.lock_policy_tables()},
+	'SELECT store_internal.end_blocker(0)',
 	'SELECT store.health(), store.verify(), store.stat_reset()',
 	(   map { "SELECT * FROM store.$_" }
 		  qw(status members progress_copy stat_raft stat_peers stat_apply stat_requests stat_latency

@@ -12,6 +12,8 @@ my $n_edits = 0;
 
 sub sql { my ($query) = @_; return $node->safe_psql('postgres', $query) }
 
+sub error_of { my ($query) = @_; return ($node->psql('postgres', $query))[2] }
+
 sub begin_edit
 {
 	my $editor = $node->background_psql('postgres', on_error_stop => 0);
@@ -75,15 +77,49 @@ commits($editor, 'a commit is not canceled for a statement that waits for it');
 like(output_of($job), qr/blocked \s that \s write .* Repeat \s the \s statement/sx,
 	'that statement is, and is told why');
 
-$editor = begin_edit();
+# These transactions stay open.
+my @open = (begin_edit());
+
+sub stay_open
+{
+	my ($name, $statement) = @_;
+
+	push @open, $node->background_psql('postgres', on_error_stop => 0);
+	return $open[-1]->query_safe("SET application_name = '$name'; BEGIN; $statement");
+}
+
+sub open_transactions
+{
+	return sql(q{SELECT string_agg(application_name, ' ' ORDER BY application_name)
+		FROM pg_stat_activity WHERE state = 'idle in transaction'});
+}
+
+stay_open('history', 'SET ROLE viewer; SELECT FROM store.events');
+stay_open('segment', "SELECT FROM $segment");
+stay_open('bystander', 'SELECT FROM audit');
+my $before = open_transactions();
+like(error_of(q{SET lock_timeout = 200; SELECT store.revoke_read('viewer')}),
+	qr/lock \s timeout/x, 'a revocation observes lock_timeout');
+like(error_of(q{GRANT EXECUTE ON FUNCTION store_internal.end_blocker TO viewer;
+	GRANT USAGE ON SCHEMA store_internal TO viewer; SET ROLE viewer;
+	SELECT store_internal.end_blocker(pid) FROM pg_locks WHERE relation = 'audit'::regclass}),
+	qr/must \s be \s owner/x, 'only the owner of the tables may end their readers');
+is(open_transactions(), $before, 'and neither call ends a transaction');
+
 $job = start_waiting(q{SELECT store.revoke_read('viewer')}, q{wait_event = 'PgSleep'});
+stay_open('later', 'SELECT FROM store.resources');
+StoreCluster::poll('the end of the old readers', sub { open_transactions() !~ /history|segment/x });
+is(open_transactions(), 'bystander later',
+	'a revocation ends only the readers for which it has waited all the time');
+like(PostgreSQL::Test::Utils::slurp_file($node->logfile),
+	qr/FATAL: .*\n.* kept \s a \s grant \s or \s revocation \s waiting/x, 'and tells them why');
 StoreCluster::poll('the revocation', sub {
 	sql('SELECT store.put(' . StoreCluster::configmap('other', 1) . ')');
 	$job->{run}->pump_nb;
 	!$job->{run}->pumpable;
 });
 is(output_of($job), '', 'a transaction that stays open does not prevent a revocation');
-$editor->{run}->kill_kill;
+$_->{run}->kill_kill for @open;
 
 # The write comes from another member, because a session on this one would wait for the grant.
 my $cluster = StoreCluster->new(nodes => 2, steady => 1,

@@ -41,6 +41,7 @@ my %FUNCTIONS = (
 	object_condition => [ 'grants', q{'', 'Pod', '', '/registry'} ],
 	(map { $_ => [ 'warned', q{'role0'} ] } qw(grant_monitor revoke_monitor revoke_admin)),
 	revoke_unbounded => [ 'warned', q{'role0'} ], lock_policy_tables => [ 'warned', '' ],
+	lock_for_grant => [ 'warned', q{'{keys}'} ], end_blocker => [ 'superuser', '0' ],
 	set_policy => [ 'superuser', q{true, 'admin', 'role0'} ],
 	raft_receive => [ 'peer', q{'noise'} ],
 	raft_admit => [ 'peer', q{'a', 'host=127.0.0.1 port=1', 'b', 0} ],
