@@ -188,6 +188,12 @@ like(answer(\@revert, 'y', sub { kubectl(@status) }),
 is(kubectl(qw(get deploy/web), "-ojsonpath={$IMAGE} {.metadata.labels} {.status.collisionCount}"),
 	'app:1 {"tier":"front"} 1', 'the content and labels are reverted, and the status stays');
 like(succeeds([ @revert, '-y' ], 'repeat'), qr/already has/, 'nothing is left to do');
+my $applied = PostgreSQL::Test::Utils::tempdir() . '/applied.json';
+PostgreSQL::Test::Utils::append_to_file($applied, '{"apiVersion": "apps/v1", "kind": "Deployment",
+	"metadata": {"name": "web", "labels": {"applied": "yes"}}}');
+kubectl(qw(apply --server-side --field-manager=gitops -f), $applied);
+fails([ @revert, '--dry-run' ], 0, qr/server-side apply by "gitops" may conflict/,
+	'the plan warns that fields change their manager');
 succeeds([ 'revert', @api, qw(service/web -y --to), $complete, '--dry-run' ],
 	'a Service keeps its new address');
 

@@ -211,6 +211,8 @@ is(sql($CONTENT),
 	'{"n": 1.00000000000000000010, "data": {"a": "aHVudGVyMg=="}, "kind": "Secret", "status": 2, '
 	  . '"apiVersion": "v1"}|{"v": "1"}|["a/b"]|t',
 	'the content is exact; status, finalizers and TTL stay');
+fails([ @revert, '-y' ], 0, qr/finalizers has changed too, and is not reverted/,
+	'a repeated revert names what still differs');
 unlike(slurp_file($node->logfile) =~ s/^.*?SELECT store.put.*?ttl//sr, qr/aHVudGVy/,
 	'the values are not logged');
 

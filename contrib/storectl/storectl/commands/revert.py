@@ -226,6 +226,24 @@ def is_kept(before: Any, written: Any, now: Any) -> bool:
     return bool(written in (before, now))
 
 
+def warn_of_kept(past: Object, live: Object) -> None:
+    for name in "finalizers", "ownerReferences":
+        if (dig(past, "metadata", name) or []) != (dig(live, "metadata", name) or []):
+            warn(f"metadata.{name} has changed too, and is not reverted")
+
+
+def warn_of_writers(live: Object) -> None:
+    for owner in entries(live, "metadata", "ownerReferences"):
+        if owner.get("controller"):
+            warn(f"its controller {owner.get('kind')}/{owner.get('name')} may change it back")
+    for entry in entries(live, "metadata", "managedFields"):
+        if entry.get("operation") == "Apply" and not entry.get("subresource"):
+            warn(
+                f'the next server-side apply by "{entry.get("manager")}" may conflict with'
+                " the reverted fields, and will not remove them"
+            )
+
+
 def run(options: Namespace) -> Exit:
     cluster = shared.open_cluster(options)
     session = connect(options)
@@ -250,13 +268,12 @@ def run(options: Namespace) -> Exit:
     live, planned = write(place, None, gone)
     changes = list(diff.lines(manifests.content(live), manifests.content(planned)))
     summary = {"origin": origin, "revision": revision, "changes": changes}
+    warn_of_kept(past, live)
     if manifests.content(live) == manifests.content(planned):
         report(options, summary, f"{target} already has that content.")
         return Exit.OK
     report(options, summary, "\n".join(changes))
-    for owner in entries(live, "metadata", "ownerReferences"):
-        if owner.get("controller"):
-            warn(f"its controller {owner.get('kind')}/{owner.get('name')} may change it back")
+    warn_of_writers(live)
     if options.dry_run:
         return Exit.OK
 
