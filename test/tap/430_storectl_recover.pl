@@ -39,6 +39,8 @@ crash('b');
 StoreCluster::poll('a notices the loss of quorum',
 	sub { sql('a', 'SELECT leader IS NULL FROM store.status') eq 't' });
 
+like(join('', capture(qw(storectl status))), qr/init .*If its disk is lost, first restore the/s,
+	'status says that an empty member cannot join now');
 my $out = refuses(sub { cluster_of('a') }, [@recover], 5, qr/not confirmed/, 'no confirmation');
 like($out, qr/Writes known only to b, c are lost/, 'the unreachable members are named');
 like(fails([ @recover, '--yes' ], 4, qr/founding/, 'quorum loss'),
@@ -93,5 +95,15 @@ overwrite("$top/a/$table", "\0" x 8192);
 start('a');
 fails([ @recover, qw(--yes --from a) ], 4, qr/WARNING.*may be missing or altered/s,
 	'the server warns when the only member left is corrupt');
+
+# The other members respond again, but with new disks.
+for my $name (qw(b c))
+{
+	start($name);
+	sql($name, 'DROP EXTENSION store CASCADE');
+}
+sql('a', 'SELECT store.detach(cluster_id) FROM store.status');
+like(fails([ @recover, qw(--from a) ], 5, qr/not confirmed/, 'empty members'),
+	qr/"b" has no data.*Writes known only to b, c are lost/s, 'their writes are announced as lost');
 
 done_testing();

@@ -184,7 +184,7 @@ class Diagnosis:
             drop = commands.here("member", "remove", name)
             advice = f"If the machine is gone: {move}" if is_member else f"To do without it: {drop}"
             if not self.has_leader:
-                advice = ""
+                advice = "If its disk is lost, first restore the quorum." if is_member else ""
             if probe.error is not None and getattr(probe.error, "pgcode", None):
                 advice = "The role needs the monitor grant on every member."
                 yield Finding(name, "access", f'could not query "{name}"', advice=advice)

@@ -112,11 +112,13 @@ def show(found: Survey, result: Row, options: Namespace) -> None:
     result["members"] = [describe_member(node) for node in found.nodes]
     result["choices"] = [describe_choice(node, found) for node in found.nodes if node.cluster_id]
     result["unreachable"] = found.failures
+    result["empty"] = found.empty
     lines = [Table().format([HEADER, *([*row.values()] for row in result["members"])]), ""]
     lines += map(format_choice, result["choices"])
     lines += [printable(f'"{n}" is unreachable: {why}') for n, why in found.failures.items()]
-    if found.failures and found.nodes and not any(node.serves for node in found.nodes):
-        lines.append(printable(f"Writes known only to {', '.join(found.failures)} are lost."))
+    lines += [printable(f'"{name}" has no data') for name in found.empty]
+    if found.unread and result["choices"] and not any(node.serves for node in found.nodes):
+        lines.append(printable(f"Writes known only to {', '.join(found.unread)} are lost."))
     (progress if options.json else print_lines)("\n".join(lines))
 
 
@@ -138,8 +140,8 @@ def prompt(chosen: Plan, found: Survey) -> str:
     text = f'The writes that "--from {chosen.source.name}" loses are discarded'
     if plan.losses(chosen.source, found):
         return f"{text}."
-    if found.failures and (chosen.founds or chosen.abandoned):
-        return f"{text}: any that are known only to {', '.join(found.failures)}."
+    if found.unread and (chosen.founds or chosen.abandoned):
+        return f"{text}: any that are known only to {', '.join(found.unread)}."
     return "No write of a reachable member is discarded."
 
 

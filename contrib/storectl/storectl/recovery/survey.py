@@ -104,6 +104,17 @@ class Survey:
     listed: dict[str, Address]  # by the certificate directory
     recorded: set[str] = field(default_factory=set)  # the cluster IDs that a recovery overwrites
 
+    @property
+    def empty(self) -> list[str]:
+        """The members that respond without data, as after the loss of a disk."""
+        with_data = {node.name for node in self.nodes if node.cluster_id}
+        return sorted({node.name for node in self.nodes} - with_data)
+
+    @property
+    def unread(self) -> list[str]:
+        """The members that may have acknowledged writes of which the survey knows nothing."""
+        return [*self.failures, *self.empty]
+
 
 def login(options: Namespace) -> tuple[dict[str, str], dict[str, Address]]:
     """Return the connection options for all members, and the members to start with."""
