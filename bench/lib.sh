@@ -56,7 +56,6 @@ bench_settings()
 		wal_buffers = 64MB
 		checkpoint_timeout = 30s
 		checkpoint_completion_target = 0.5
-		bgwriter_flush_after = 0
 		backend_flush_after = 1MB
 		unix_socket_directories = '$WORKSHOP'
 		${SETTING:-}

@@ -406,6 +406,27 @@ reserve_pages(TableWriter *writer)
 #endif
 }
 
+/*
+ * backend_flush_after does not cover the zeros with which other tables are extended.  After a
+ * bulk load the kernel would write them all at once, and commits would wait for that.
+ */
+static void
+write_back_new_pages(TableWriter *writer)
+{
+	BlockNumber step = (BlockNumber) backend_flush_after;
+
+	if (writer->appends || step == 0 || writer->rel->rd_tableam != GetHeapamTableAmRoutine())
+		return;
+	for (int i = 0; i < writer->n_rows; i++)
+	{
+		ItemPointer tid = &writer->slots[i]->tts_tid;
+		BlockNumber block = ItemPointerGetBlockNumber(tid);
+
+		if (block > 0 && block % step == 0 && ItemPointerGetOffsetNumber(tid) == FirstOffsetNumber)
+			smgrwriteback(RelationGetSmgr(writer->rel), MAIN_FORKNUM, block - step, step);
+	}
+}
+
 void
 table_writer_flush(TableWriter *writer)
 {
@@ -420,6 +441,7 @@ table_writer_flush(TableWriter *writer)
 	reserve_pages(writer);
 	table_multi_insert(writer->rel, writer->slots, writer->n_rows,
 					   GetCurrentCommandId(true), 0, NULL);
+	write_back_new_pages(writer);
 	insert_index_entries(writer, writer->slots, writer->n_rows, false, false);
 	for (int i = 0; i < writer->n_rows; i++)
 		ExecClearTuple(writer->slots[i]);

@@ -93,7 +93,6 @@ def initial_settings(server: Server) -> dict[str, str]:
     """The production settings.  They are written once, so that the operator can change them."""
     settings = {
         "max_worker_processes": str(int(server.setting("max_worker_processes")) + STORE_WORKERS),
-        "bgwriter_flush_after": "0",
     }
     for name, minimum in WAL_MINIMUM_MB.items():
         settings[name] = f"{max(minimum, int(server.setting(name)))}MB"
