@@ -18,6 +18,7 @@
 #include "ipc/node_status.h"
 #include "miscadmin.h"
 #include "port/pg_crc32c.h"
+#include "protocol/cluster_id.h"
 #include "storage/cluster_data.h"
 #include "storage/row_policy.h"
 #include "transport/peer_query.h"
@@ -187,6 +188,14 @@ etcd_member_list(EtcdCall *call, StringInfo buf)
 		response_number(buf, 5, member->role == RAFT_LEARNER);
 		response_end(buf, start);
 	}
+	return NULL;
+}
+
+/* For a tenant's snapshot files.  It cannot read store.status, and a header has half of the ID. */
+const EtcdError *
+etcd_cluster_id(EtcdCall *call, StringInfo buf)
+{
+	response_string(buf, 2, cluster_id_text(&status_copy()->cluster_id));
 	return NULL;
 }
 

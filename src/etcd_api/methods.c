@@ -224,6 +224,7 @@ static const EtcdMethod methods[] = {
 	{"Endpoint/Reauthorize", NULL, authorize_reader, etcd_reauthorize, .confirm = CONFIRM_NEVER},
 
 	/* For storectl. */
+	{"Identity/ClusterId", NULL, authorize_reader, etcd_cluster_id},
 	{"Quota/QuotaList", NULL, authorize_reader, etcd_quota_list},
 	{"Deletion/AwaitDeletion", decode_range, authorize_range, etcd_await_deletion},
 

@@ -72,6 +72,7 @@ extern EtcdExecute etcd_quota_list;
 
 /* maintenance.c */
 extern EtcdExecute etcd_member_list;
+extern EtcdExecute etcd_cluster_id;
 extern EtcdExecute etcd_move_leader;
 extern EtcdExecute etcd_tell_status;
 extern EtcdExecute etcd_publish_urls;

@@ -70,6 +70,13 @@ succeeds([ qw(snapshot save --keep 1 --prefix), $_, "$directory/dated", @admin ]
 	"a dated file of $_")
   for '/blue/', '/green/';
 is(scalar(() = glob "$directory/dated/*"), 2, "--keep deletes no other tenant's file");
+sql(q{CREATE ROLE least LOGIN; SELECT store.grant_keys('least', 'read', '/blue/');
+	SELECT put('/blue/plain', 'v')});
+my $cluster_id = sql('SELECT cluster_id FROM store.status');
+like(succeeds([ qw(snapshot save --keep 1 --prefix /blue/), "$directory/dated", '--dsn',
+	$node->connstr('postgres') . ' user=least' ], 'a tenant without the monitor grant'),
+	qr/$cluster_id/x, 'records the cluster');
+is(scalar(() = glob "$directory/dated/*"), 2, 'and so deletes its earlier file');
 
 for my $file ($own, $full)
 {
@@ -206,6 +213,10 @@ my (undef, $summary, $progress) = storectl(@restore, '-y', '--at', $then);
 ok($kept && !-e $kept, 'a tenant is rolled back to a time, and no file remains');
 is(blue(), $durable, 'without the keys whose lease has ended');
 like($summary, qr/except \s for \s 1 \s keys/x, 'as its last line says');
+sql(q{SELECT put('/blue/events/shop/e', 'again'), put('/blue/' || repeat('n', 900), '')});
+fails([ @restore, '-y', '--at', $then ], 0, qr{/blue/n{80} [.]{3} \s}x, 'a plan shortens names');
+is(keys_of($node, '^/blue/(ev|n)'), '/blue/events/shop/e|again', 'a live skipped key stays');
+sql(q{SELECT del('/blue/events/shop/e')});
 
 damage();
 sql(q{SELECT put('/blue/events/shop/late', object('Event', 'shop', 'late'))});
@@ -214,6 +225,8 @@ $node->reload;
 $node->poll_query_until('postgres',
 	q{SELECT compacted_revision >= (SELECT max(mod_revision) FROM store.keys) FROM store.status})
   or die 'no compaction';
+like(succeeds([ qw(snapshot restore --dry-run --prefix /blue/configmaps/ --at), $then, @blue ],
+	'a part of an origin'), qr/^total \s+ 1 \s+ 0 \s+ 1 \s+ 0$/mx, 'has its retained history too');
 (my $status, $summary, my $errors) = storectl(@restore, '-y', '--at', $then);
 like("$status $errors", qr/^0 \s warning: \s only \s retained .* Event/x, 'and to a retained one');
 is( keys_of($node, '^/blue/(con|plain|ev)') =~ s/[|] [{] .*//grx,

@@ -44,6 +44,9 @@ FIELDS = {
     "Quota": "1:prefix:bytes 2:keys:int64 3:max_keys:int64 4:bytes:int64 5:max_bytes:int64",
     "QuotaListRequest": "",
     "QuotaListResponse": "2:quotas:*Quota",
+    # See src/etcd_api/maintenance.c.
+    "ClusterIdRequest": "",
+    "ClusterIdResponse": "2:id:string",
     # See src/etcd_api/postponed.c.
     "AwaitDeletionRequest": "1:key:bytes 2:range_end:bytes",
     "AwaitDeletionResponse": "",

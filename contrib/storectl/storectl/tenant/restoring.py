@@ -31,6 +31,7 @@ BATCH_BYTES = 250_000
 MAX_REST_SECONDS = 0.1
 PROGRESS_KEYS = 10_000
 SHOWN_DIRECTORIES = 40
+SHOWN_BYTES = 80  # of a directory's name
 ACTIONS = ("create", "replace", "delete", "keep")
 
 LIVE = f"SELECT key, sha256(value), length(value), lease FROM store.keys WHERE {sources.IN_SCOPE}"
@@ -47,7 +48,11 @@ class Plan:
     wanted: dict[bytes, State]
     live: dict[bytes, State]
     choices: list[leases.Choice] = field(default_factory=list)
-    n_skipped: int = 0
+    skipped: set[bytes] = field(default_factory=set)  # their lease has ended; they stay as they are
+
+    def __post_init__(self) -> None:
+        for key in self.skipped:
+            self.live.pop(key, None)
 
     def action(self, key: bytes) -> str:
         if key not in self.wanted:
@@ -96,9 +101,9 @@ def make_plan(session: Session, file: SnapshotFile, scope: Scope) -> Plan:
         for key, state in wanted.items()
         if state.lease in ids
     }
-    if len(kept) < len(wanted):
-        progress(f"skipping {len(wanted) - len(kept)} keys whose leases have ended")
-    return Plan(kept, live, [*filter(None, choices.values())], len(wanted) - len(kept))
+    if skipped := wanted.keys() - kept.keys():
+        progress(f"skipping {len(skipped)} keys whose leases have ended")
+    return Plan(kept, live, [*filter(None, choices.values())], skipped)
 
 
 def describe(plan: Plan, prefix: bytes) -> str:
@@ -109,7 +114,8 @@ def describe(plan: Plan, prefix: bytes) -> str:
     changed = [name for name, count in counts.items() if count.keys() != {"keep"}]
     rows: list[list[object]] = [["KEYS", *map(str.upper, ACTIONS)]]
     for name in changed[:SHOWN_DIRECTORIES]:
-        rows.append([shown(prefix + name), *(counts[name][action] for action in ACTIONS)])
+        start = name[:SHOWN_BYTES] + b"..." * (len(name) > SHOWN_BYTES)
+        rows.append([shown(prefix + start), *(counts[name][action] for action in ACTIONS)])
     total = sum(counts.values(), Counter())
     return Table().format([*rows, ["total", *(total[action] for action in ACTIONS)]])
 
@@ -184,7 +190,7 @@ def write(session: Session, plan: Plan, file: SnapshotFile, prefix: bytes) -> No
 
 
 def check_result(session: Session, plan: Plan, scope: Scope) -> None:
-    result = Plan(plan.wanted, read_live(session, scope))
+    result = Plan(plan.wanted, read_live(session, scope), skipped=plan.skipped)
     wrong = [key for key, action in result.actions() if action != "keep"]
     if not wrong:
         return
@@ -239,7 +245,7 @@ def conclusion(plan: Plan, scope: Scope, revision: int) -> str:
     subject = f"{prefix} is as it was"
     if scope.origin is not None:
         subject = f"the retained objects of {prefix} are as they were"
-    rest = f", except for {plan.n_skipped} keys whose leases have ended" if plan.n_skipped else ""
+    rest = f", except for {len(plan.skipped)} keys whose leases have ended" if plan.skipped else ""
     return f"{subject} at revision {revision}{rest}"
 
 

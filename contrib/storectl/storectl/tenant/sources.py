@@ -25,6 +25,11 @@ PAST = f"""
     SELECT key, previous_value, previous_lease FROM store.key_history
     WHERE {IN_SCOPE} AND previous_mod_revision <= %(revision)s AND revision > %(revision)s
 """
+ORIGIN = """
+    SELECT origin FROM (SELECT key, origin FROM store.keys
+        UNION ALL SELECT key, origin FROM store.key_history) AS k
+    WHERE key >= %s AND key < %s AND origin = ANY (%s) ORDER BY length(origin) DESC LIMIT 1
+"""
 
 
 @dataclass(frozen=True)
@@ -78,7 +83,19 @@ def current(session: Session, prefix: bytes, revision: int) -> Iterator[Key | Le
 def save(session: Session, prefix: bytes) -> Iterator[bytes]:
     """Yield a snapshot file of the prefix, at one revision."""
     revision = check_readable(session, prefix)
-    return records.write(prefix, revision, session.cluster_id(), current(session, prefix, revision))
+    if session.version() in ("0.1", "0.2"):
+        cluster_id = session.cluster_id()
+    else:
+        cluster_id = call(session, "Identity/ClusterId").id
+    return records.write(prefix, revision, cluster_id, current(session, prefix, revision))
+
+
+def origin_of(session: Session, prefix: bytes) -> str:
+    """A prefix is that of an origin, or of a part of its keys, such as one resource."""
+    text = prefix.decode(errors="replace")
+    ancestors = [text[:n] for n, character in enumerate(text) if character == "/"]
+    found = session.value(ORIGIN, prefix, prefix_end(prefix), ancestors)
+    return text[:-1] if found is None else str(found)
 
 
 def find_past(session: Session, prefix: bytes, time: str) -> tuple[Scope, int]:
@@ -88,7 +105,7 @@ def find_past(session: Session, prefix: bytes, time: str) -> tuple[Scope, int]:
         raise CommandError("--at needs a date and a time", hint, Exit.USAGE)
     if session.value("SELECT %s::timestamptz > clock_timestamp()", time):
         raise CommandError(f"{time} is in the future", "Check the time zone.")
-    origin = prefix[:-1].decode(errors="replace")
+    origin = origin_of(session, prefix)
     revision = session.value("SELECT store.revision_at(%s::timestamptz, NULL, %s)", time, origin)
     if revision >= session.value("SELECT store_internal.history_floor()"):
         return Scope(prefix), revision
