@@ -31,6 +31,7 @@ def parse_arguments() -> Namespace:
     add = parser.add_mutually_exclusive_group().add_argument
     add("--retry", action="store_true", help="also repeat parts that did not pass")
     add("--table", action="store_true", help="print the results so far, and run nothing")
+    add("--save", action="store_true", help="copy the results so far into the checkout")
     add("--list", action="store_true", help="print the parts and their commands")
     return parser.parse_args()
 
@@ -128,6 +129,10 @@ def main() -> int:
     commit = clean_commit()
     source = source_of(commit)
     results = Results(Path(os.environ["STORE_CACHE"], "release-check", source), select(plan, []))
+    if options.save:
+        results.save()
+        print(f"Commit {results.saved} to resume on another machine.")
+        return 0
     try:
         if not options.table:
             run_parts(selected, commit, results, retry=options.retry)

@@ -1,28 +1,34 @@
 """Keeps the results for one source, and formats them as a table.
 
 Each part has a file NAME.json with all of its finished attempts, and a log NAME-N.log for each
-attempt, including the interrupted ones.  Attempts with an earlier command do not count.
+attempt, including the interrupted ones.  Attempts with an earlier command do not count.  A part
+that has not run on this machine takes its attempts from the checkout, if they were saved there.
 """
 
 import itertools
 import json
 import os
+import shutil
 from dataclasses import astuple
 from pathlib import Path
 
 from counting import Counts
 from running import PASSED, Attempt, Part
 
+SAVED = Path("test/release/saved")
 HEADER = ["Suite", "Result", "Parts", "Passed", "Failed", "Skipped", "Minutes", "Retries"]
 
 
 class Results:
     def __init__(self, directory: Path, parts: dict[str, Part]) -> None:
         self.directory = directory
+        self.saved = SAVED / directory.name
         self.parts = parts
 
     def attempts(self, part: str) -> list[Attempt]:
         path = self.directory / f"{part}.json"
+        if not path.exists():
+            path = self.saved / path.name
         try:
             rows = json.loads(path.read_text())
             attempts = [Attempt(verdict, Counts(*counts), *rest) for verdict, counts, *rest in rows]
@@ -47,6 +53,14 @@ class Results:
             file.flush()
             os.fsync(file.fileno())
         new.replace(self.directory / f"{part}.json")
+
+    def save(self) -> None:
+        """Put the attempts into the checkout, in place of those of other sources."""
+        self.saved.mkdir(parents=True, exist_ok=True)
+        for other in set(SAVED.iterdir()) - {self.saved}:
+            shutil.rmtree(other)
+        for path in self.directory.glob("*.json"):
+            (self.saved / path.name).write_text(path.read_text() + "\n")
 
     def new_log(self, part: str) -> Path:
         paths = (self.directory / f"{part}-{number}.log" for number in itertools.count(1))

@@ -102,6 +102,10 @@ like(check() . ran(), qr/^Some parts ran on the same source in $first\..*^exit 0
 shell('sed -i s/b1/b2/ test/release/suites.py');
 commit();
 like(check() . ran(), qr/^exit 0b2\z/m, 'a part whose command has changed runs again');
+check('--save');
+commit();
+shell('rm -r ~/cache');
+like(check() . ran(), qr/^2 of 2 suites passed\.\nexit 0\z/m, 'saved results count elsewhere');
 for my $change ('touch new', 'echo >>.gitignore', 'touch new; git add new')
 {
 	shell("rm -f new; git checkout -q .; $change");
