@@ -29,8 +29,8 @@ def operator_torture(first: int, seeds: int) -> Part:
 
 
 def server(name: str) -> list[Part]:
-    """The SQL tests, and the cluster tests of scripts/check, with the longest ones dealt out."""
-    tests = output_of("make", "-s", "list-tap", "TAP_SHORT=1", "PG_CONFIG=true").split()
+    """The SQL tests, and all cluster tests but tap-long, with the longest ones dealt out."""
+    tests = output_of("make", "-s", "list-tap", "PG_CONFIG=true").split()
     tests = [test for test in tests if test != REPACK_TEST or name == "assert"]
     check = f"KEEP=1 scripts/check-servers {name}"
     parts = [Part(f"PARTS=^SQL {check}", min_tests=len(glob("sql_tests/sql/*.sql")))]
