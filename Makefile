@@ -148,7 +148,7 @@ help:
 	@echo 'make installcheck    SQL tests in database "postgres" of the server at PGHOST, PGPORT,'
 	@echo '                     which must preload store and not have the extension yet'
 	@echo 'make tap             tests with several servers (PROVE_TESTS=test/tap/x.pl for one)'
-	@echo 'make tap-long        those of them that scripts/check leaves out'
+	@echo 'make tap-long        those of them that scripts/check leaves out; also tap-extra'
 	@echo 'make upgrades        rolling upgrade, SQL tests and examples of every earlier release'
 	@echo 'make major-upgrade   three members from PostgreSQL 15 to 18, under load'
 	@echo 'make raft-traces     golden traces of the consensus core'
