@@ -122,6 +122,13 @@ SET ROLE blue;
 SELECT position('/blue/' IN list) > 0, position('/green/' IN list) > 0
 FROM store_internal.etcd_call('Quota/QuotaList', '') AS list
 SQL
+is(sql(<<'SQL'), 't', "a role without a grant on keys does not learn the cluster's ID");
+CREATE ROLE stranger;
+GRANT USAGE ON SCHEMA store_internal TO stranger;
+GRANT EXECUTE ON FUNCTION store_internal.etcd_call TO stranger;
+SET ROLE stranger;
+SELECT position('permission denied' IN store_internal.etcd_call('Identity/ClusterId', '')) > 0
+SQL
 refuses(\&everything, [ @restore, $own, '-y' ], 1, qr/exceed \s the \s quota/x,
 	'a restore that does not fit');
 sql(q{SELECT store.set_quota('/blue/', 153), store.set_quota('/blue/configmaps/', NULL, '50')});

@@ -82,9 +82,9 @@ my @open = (begin_edit());
 
 sub stay_open
 {
-	my ($name, $statement) = @_;
+	my ($name, $statement, $database) = @_;
 
-	push @open, $node->background_psql('postgres', on_error_stop => 0);
+	push @open, $node->background_psql($database // 'postgres', on_error_stop => 0);
 	return $open[-1]->query_safe("SET application_name = '$name'; BEGIN; $statement");
 }
 
@@ -97,6 +97,11 @@ sub open_transactions
 stay_open('history', 'SET ROLE viewer; SELECT FROM store.events');
 stay_open('segment', "SELECT FROM $segment");
 stay_open('bystander', 'SELECT FROM audit');
+
+# A copy of the database has the same OIDs.  currval() locks an OID even if it then fails.
+my $oid = sql(q{SELECT 'store.keys'::regclass::oid});
+stay_open('elsewhere', "DO 'BEGIN PERFORM currval($oid); EXCEPTION WHEN others THEN END'",
+	'template1');
 my $before = open_transactions();
 like(error_of(q{SET lock_timeout = 200; SELECT store.revoke_read('viewer')}),
 	qr/lock \s timeout/x, 'a revocation observes lock_timeout');
@@ -109,7 +114,7 @@ is(open_transactions(), $before, 'and neither call ends a transaction');
 $job = start_waiting(q{SELECT store.revoke_read('viewer')}, q{wait_event = 'PgSleep'});
 stay_open('later', 'SELECT FROM store.resources');
 StoreCluster::poll('the end of the old readers', sub { open_transactions() !~ /history|segment/x });
-is(open_transactions(), 'bystander later',
+is(open_transactions(), 'bystander elsewhere later',
 	'a revocation ends only the readers for which it has waited all the time');
 like(PostgreSQL::Test::Utils::slurp_file($node->logfile),
 	qr/FATAL: .*\n.* kept \s a \s grant \s or \s revocation \s waiting/x, 'and tells them why');
@@ -128,6 +133,13 @@ my $cluster = StoreCluster->new(nodes => 2, steady => 1,
 sql('CREATE ROLE viewer; SELECT store.barrier()');
 my $granter = $node->background_psql('postgres', on_error_stop => 0);
 $granter->query_safe(q{BEGIN; SELECT store.grant_keys('viewer', 'read')});
+$job = start_waiting(q{SELECT store.grant_read('viewer')},
+	q{wait_event_type = 'Lock' AND backend_type = 'client backend'});
+is(sql(q{SELECT count(*) FROM pg_stat_activity WHERE state = 'idle in transaction'}), 1,
+	'a grant does not end another one');
+sql(q{SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event_type = 'Lock'
+	AND backend_type = 'client backend'});
+output_of($job);
 $leader->safe_psql('postgres', q{SELECT store_internal.etcd_call('KV/Put', '\x0a016b120176')});
 $node->poll_query_until('postgres', q{SELECT count(*) = 1 FROM pg_stat_activity
 	WHERE backend_type = 'store apply worker' AND wait_event_type = 'Lock'})

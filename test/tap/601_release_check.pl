@@ -106,6 +106,8 @@ check('--save');
 commit();
 shell('rm -r ~/cache');
 like(check() . ran(), qr/^2 of 2 suites passed\.\nexit 0\z/m, 'saved results count elsewhere');
+check('--save');
+is(shell('git status --porcelain'), '', 'and saving there keeps them');
 for my $change ('touch new', 'echo >>.gitignore', 'touch new; git add new')
 {
 	shell("rm -f new; git checkout -q .; $change");
