@@ -4,11 +4,13 @@ import unittest
 from datetime import UTC, datetime
 from unittest.mock import Mock
 
+from storectl.commands.revert import usable_state
 from storectl.errors import CommandError
 from storectl.kube.client import ApiError
 from storectl.undo import manifests
 from storectl.undo.api_plan import ApiPlan
 from storectl.undo.cluster import check_not_terminating
+from storectl.undo.options import open_cluster
 from storectl.undo.states import RESTORE, State
 from storectl.undo.volumes import Binding
 
@@ -93,6 +95,17 @@ class Revert(unittest.TestCase):
         ):
             result = manifests.reverted(service(past), service(live))
             self.assertEqual(result["spec"]["clusterIP"], expected)
+
+    def test_secret_is_not_overwritten_by_a_state_without_its_values(self):
+        def usable(**fields):
+            return usable_state("secret/a", "/r", [{"kind": "Secret", **fields}])
+
+        self.assertEqual(usable(data={"a": "Yg=="})["data"], {"a": "Yg=="})
+        self.assertRaisesRegex(CommandError, "not mirrored", usable, data={"a": "(redacted)"})
+        self.assertRaisesRegex(CommandError, "is unreadable", usable, unreadable="encrypted")
+
+    def test_empty_kubeconfig_does_not_mean_a_direct_write(self):
+        self.assertRaisesRegex(CommandError, "must not be empty", open_cluster, Mock(kubeconfig=""))
 
     def test_terminating_object_names_its_finalizers(self):
         value = {"kind": "Pod", "metadata": {"name": "a", "finalizers": ["x/y"]}}
