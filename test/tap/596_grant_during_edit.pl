@@ -133,13 +133,16 @@ my $cluster = StoreCluster->new(nodes => 2, steady => 1,
 sql('CREATE ROLE viewer; SELECT store.barrier()');
 my $granter = $node->background_psql('postgres', on_error_stop => 0);
 $granter->query_safe(q{BEGIN; SELECT store.grant_keys('viewer', 'read')});
-$job = start_waiting(q{SELECT store.grant_read('viewer')},
-	q{wait_event_type = 'Lock' AND backend_type = 'client backend'});
+
+# Only the last wait of a grant, which follows the ending of readers, lasts this long.
+my $queued = q{backend_type = 'client backend'
+	AND pid IN (SELECT pid FROM pg_locks WHERE waitstart < now() - interval '2 s')};
+$job = start_waiting(q{SELECT store.grant_read('viewer')}, $queued);
 is(sql(q{SELECT count(*) FROM pg_stat_activity WHERE state = 'idle in transaction'}), 1,
 	'a grant does not end another one');
-sql(q{SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event_type = 'Lock'
-	AND backend_type = 'client backend'});
-output_of($job);
+sql("SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE $queued") eq 't'
+  or die 'the grant does not wait';
+like(output_of($job), qr/user \s request/x, 'but waits until it is canceled');
 $leader->safe_psql('postgres', q{SELECT store_internal.etcd_call('KV/Put', '\x0a016b120176')});
 $node->poll_query_until('postgres', q{SELECT count(*) = 1 FROM pg_stat_activity
 	WHERE backend_type = 'store apply worker' AND wait_event_type = 'Lock'})
