@@ -431,6 +431,20 @@ sub change_privileges
 	return $self->deny($role, '^' . $right =~ s/ \*//r . '\b');
 }
 
+# Before these minor releases, PostgreSQL keeps cached plans when a role changes
+# (CVE-2026-14666).  A change of any schema discards them in all sessions.
+my %FIXED_IN = (15 => 19, 16 => 15, 17 => 11, 18 => 5);
+
+sub alter_role
+{
+	my ($self, $statement) = @_;
+	my $version = $self->sql('SHOW server_version_num')->[0][0];
+
+	$statement .= '; CREATE SCHEMA replan; DROP SCHEMA replan'
+	  if $version % 10_000 < ($FIXED_IN{ int($version / 10_000) } // 0);
+	return $self->sql($statement);
+}
+
 sub change_group
 {
 	my ($self, $role) = @_;
@@ -438,7 +452,7 @@ sub change_group
 	my $yes = chance(0.5);
 
 	return if grep { $_ eq $role } @{ $self->{groups} };
-	$self->sql($yes ? "GRANT $group TO $role" : "REVOKE $group FROM $role");
+	$self->alter_role($yes ? "GRANT $group TO $role" : "REVOKE $group FROM $role");
 	return $self->join_group($role, $group, $yes);
 }
 
@@ -447,7 +461,7 @@ sub change_exemption
 	my ($self, $role) = @_;
 	my $yes = !$self->{exempt}{$role} && chance(0.3);
 
-	$self->sql("ALTER ROLE $role " . ($yes ? 'BYPASSRLS' : 'NOBYPASSRLS'));
+	$self->alter_role("ALTER ROLE $role " . ($yes ? 'BYPASSRLS' : 'NOBYPASSRLS'));
 	return $self->exempt($role, $yes);
 }
 
