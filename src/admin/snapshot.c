@@ -17,6 +17,7 @@
 #include "etcd_api/auth.h"
 #include "funcapi.h"
 #include "miscadmin.h"
+#include "storage/auth_store.h"
 #include "storage/backup_file.h"
 #include "storage/cluster_data.h"
 #include "storage/table_writer.h"
@@ -30,6 +31,24 @@ STORE_FUNCTION(store_etcd_snapshot);
 /* Fields of a SnapshotResponse. */
 #define PB_SNAPSHOT_BLOB	3
 #define PB_SNAPSHOT_VERSION	4
+
+static bool
+note_record(void *found, Bytes name, Bytes value)
+{
+	*(bool *) found = true;
+	return false;
+}
+
+/* Unlike quotas, etcd users and roles are hidden from a reader of all keys. */
+static bool
+has_etcd_accounts(Snapshot snapshot)
+{
+	bool		found = false;
+
+	cluster_data_scan(snapshot, AUTH_USER_SECTION, note_record, &found);
+	cluster_data_scan(snapshot, AUTH_ROLE_SECTION, note_record, &found);
+	return found;
+}
 
 /* Tell whether a client may read everything that is in the file. */
 static bool
@@ -52,7 +71,7 @@ may_read_all(const EtcdClient *client, Snapshot snapshot)
 	else
 	{
 		/* Lease ids and password verifiers are confidential, too. */
-		allowed = (!cluster_data_has_user_data() || authorize_admin(client, NULL) == NULL) &&
+		allowed = (!has_etcd_accounts(snapshot) || authorize_admin(client, NULL) == NULL) &&
 			authorize_read_all(client, NULL) == NULL;
 
 		/* Policies are evaluated as the client's role. */

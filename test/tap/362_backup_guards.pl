@@ -66,6 +66,13 @@ refused('store.snapshot() needs access to Secrets',
 	qr/\A42501/x, 'SELECT store.snapshot()', 'no_secrets');
 is(snapshot('postgres', 'no_keys'), $DENIED, 'a snapshot needs valid credentials');
 
+sql($node, q{SELECT store.set_quota('/tenant/', 1)});
+like(snapshot('backup'), qr{/tenant/}x, 'a snapshot with quotas needs no administrator');
+etcd_ok($node, 'Auth/RoleAdd', 1 => 'passing');
+is(snapshot('backup'), $DENIED, 'one with etcd roles does');
+etcd_ok($node, 'Auth/RoleDelete', 1 => 'passing');
+like(snapshot('backup'), qr{/tenant/}x, 'until the last is deleted');
+
 for my $user (qw(root plain))
 {
 	etcd_ok($node, 'Auth/UserAdd', 1 => $user, 2 => 'password');
