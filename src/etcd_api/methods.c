@@ -225,7 +225,7 @@ static const EtcdMethod methods[] = {
 
 	/* For storectl. */
 	{"Identity/ClusterId", NULL, authorize_reader, etcd_cluster_id},
-	{"Quota/QuotaList", NULL, authorize_reader, etcd_quota_list},
+	{"Quota/QuotaList", decode_range, authorize_reader, etcd_quota_list},
 	{"Deletion/AwaitDeletion", decode_range, authorize_range, etcd_await_deletion},
 
 	/* For store.import(). */

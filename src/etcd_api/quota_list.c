@@ -5,7 +5,8 @@
  *
  * A tenant's restore has to know that it fits before it deletes anything, but
  * store.quotas names all tenants.  A client that may read all keys of a prefix could
- * count them itself, so it is shown that prefix's quota.
+ * count them itself, so it is shown that prefix's quota.  Of a quota that encloses the
+ * requested range, a writer of that range is shown only the room that is left.
  *
  * Copyright (c) 2026, store contributors
  *
@@ -28,21 +29,44 @@ enum
 	PB_MAX_BYTES
 };
 
+/* Keep only the difference between a usage and its limit. */
+static void
+reduce_to_room(int64 *used, int64 *limit)
+{
+	if (*limit == NO_LIMIT)
+		*used = 0;
+	else
+	{
+		int64		hidden = Min(*used, *limit);
+
+		*used -= hidden;
+		*limit -= hidden;
+	}
+}
+
 const EtcdError *
 etcd_quota_list(EtcdCall *call, StringInfo buf)
 {
 	bool		sees_all = authorize_quotas(call->client, &call->decoded) == NULL;
+	const KeyRange *own = &call->decoded.range.range;
+	bool		is_writer = key_range_contains(own, own->key) &&
+		client_may(call->client, KEY_USE_PUT, own);
 	ListCell   *lc;
 
 	(void) etcd_open_view(call->view, true);
 	foreach(lc, key_quota_read(call->view->snapshot))
 	{
-		const KeyQuota *quota = lfirst(lc);
+		KeyQuota   *quota = lfirst(lc);
 		KeyRange	range = key_range_of_prefix(quota->prefix);
 		int			start;
 
 		if (!sees_all && !client_may(call->client, KEY_USE_READ, &range))
-			continue;
+		{
+			if (!is_writer || !key_range_contains(&range, own->key))
+				continue;
+			reduce_to_room(&quota->used.keys, &quota->limit.keys);
+			reduce_to_room(&quota->used.bytes, &quota->limit.bytes);
+		}
 		start = response_begin(buf, PB_QUOTAS);
 		response_bytes(buf, PB_PREFIX, quota->prefix);
 		response_number(buf, PB_KEYS, quota->used.keys);

@@ -83,7 +83,7 @@ for my $file ($own, $full)
 	damage();
 	like(succeeds([ @restore, $file, '--dry-run' ], 'a dry run'),
 		qr/^total \s+ 2 \s+ 1 \s+ 1 \s+ 150$/mx, 'shows the plan');
-	refuses(\&everything, [ @restore, $file ], 5, qr/plan: .* configmaps/sx,
+	refuses(\&everything, [ @restore, $file ], 5, qr/saved \s at \s \S+ \n plan: .* configmaps/sx,
 		'an unconfirmed restore');
 	succeeds([ @restore, $file, '--yes' ], 'a tenant restores its keys');
 	is(blue(), $original, 'as they were');
@@ -117,11 +117,27 @@ like(succeeds([ qw(quota set /blue/ --max-keys 152), @admin ], 'storectl sets a 
 like(succeeds([ qw(quota list), @blue ], 'and lists it'), qr{^/blue/ \s+ 152 \s+ 152 \s .* full$}mx,
 	'as full');
 sql(q{REVOKE SELECT ON store.quotas FROM blue; SELECT store.set_quota('/green/')});
-is(sql(<<'SQL'), 't|f', "without the monitor grant, it learns of no other tenant's quota");
-SET ROLE blue;
-SELECT position('/blue/' IN list) > 0, position('/green/' IN list) > 0
-FROM store_internal.etcd_call('Quota/QuotaList', '') AS list
-SQL
+fails([ qw(quota list), @blue ], 1, qr/storectl \s grant/x, 'the list needs a grant');
+
+sub quotas_shown
+{
+	my ($role, $key, $end) = @_;
+
+	return pack 'H*', sql(qq{SET ROLE $role; SELECT encode(
+		store_internal.etcd_call('Quota/QuotaList', pb(1, '$key') || pb(2, '$end')), 'hex')});
+}
+
+is(join(' ', quotas_shown('blue', @$_) =~ m{/(blue|green)/}gx), 'blue',
+	"without it, asking for @$_ shows no other tenant's quota")
+  for [qw(/blue/ /blue0)], [qw(/green/ /green0)], [qw(/green/ /blue0)];
+sql(q{SELECT store.set_quota('/b', count(*) + 5) FROM store.keys WHERE key LIKE '/b%'});
+like(quotas_shown(qw(blue /blue/ /blue0)), qr{/b \x18 \x05 \x28}x,
+	'an enclosing quota shows its room, but not its usage');
+unlike(quotas_shown(qw(least /blue/ /blue0)), qr{\x02 /b}x, 'and only to a writer');
+fails([ qw(quota set /b --max-keys 1), @admin ], 0, qr/quota \s is \s full/x, 'a low limit');
+sql(q{SELECT store.remove_quota('/b')});
+fails([ @$_, '', @admin ], 0, qr/covers \s all \s keys/x, "$_->[0] with an empty prefix")
+  for [qw(quota set)], [qw(grant wide read-keys --create --prefix)];
 is(sql(<<'SQL'), 't', "a role without a grant on keys does not learn the cluster's ID");
 CREATE ROLE stranger;
 GRANT USAGE ON SCHEMA store_internal TO stranger;
@@ -135,8 +151,12 @@ sql(q{SELECT store.set_quota('/blue/', 153), store.set_quota('/blue/configmaps/'
 refuses(\&everything, [ @restore, $own, '-y' ], 1, qr{quota \s of \s /blue/configmaps/}x,
 	'or exceeds a nested quota');
 sql(q{SELECT store.remove_quota('/blue/configmaps/'), store.set_quota('/', 1)});
-like(join(' ', storectl(@restore, $own, '-y')), qr/^1 .* partly \s restored .* A \s quota/sx,
-	'a restore that stops halfway says so');
+refuses(\&everything, [ @restore, $own, $_ ], 1, qr{quota \s of \s / \s by \s \d+ \s keys}x,
+	"or an enclosing one, with $_")
+  for qw(--dry-run -y);
+sql(q{SELECT store.remove_quota('/')});
+like(answer([ @restore, $own ], 'y', sub { sql(q{SELECT store.set_quota('/', 1)}) }),
+	qr/partly \s restored .* A \s quota/sx, 'a restore that stops halfway says so');
 sql(q{SELECT store.remove_quota('/')});
 like(answer([ @restore, $own ], 'y', sub { sql(q{SELECT put('/blue/many/1', 'x')}) }),
 	qr/1 \s keys \s were \s changed .* Stop/sx, 'a concurrent write is reported');
@@ -207,7 +227,8 @@ succeeds([ @restore, $own, '-y' ], 'the first file is restored again');
 my $durable = $original =~ s{^/blue/events/ .* \n}{}mrx;
 damage();
 refuses(\&everything, [ @restore, '-y', '--at', $_->[0] ], @$_[ 1, 2 ], "--at $_->[0]")
-  for [ 'now', 2, qr/date/x ], [ '2999-01-01', 1, qr/future/x ], [ '2001-01-01', 1, qr/before/x ];
+  for [ 'now', 2, qr/date/x ], [ '2999-01-01', 1, qr/future/x ],
+  [ '2001-01-01', 1, qr/no \s time \s zone .* 00:00:00 [+-] .* before/sx ];
 my ($kept) = answer([ @restore, '--at', $then ], 'y',
 	sub { sql(q{SELECT put('/blue/many/1', 'x')}) })
   =~ /restore \s (\S+ [.] snapshot) \s instead/x;
@@ -302,5 +323,11 @@ PYTHON
 is(sql(q{SET ROLE blue; SELECT etcd('Deletion/AwaitDeletion',
 	ARRAY[pb(1, '/blue/') || pb(2, '/blue0'), pb(1, '/large/') || pb(2, '/large0')])}), 1,
 	"a tenant cannot ask whether a neighbor's keys are being deleted");
+
+sql('DROP EXTENSION store CASCADE');
+sql('CREATE EXTENSION store');
+sql('SELECT store.barrier()');
+fails([ qw(snapshot restore --dry-run --prefix /blue/), $own, @admin ], 0,
+	qr/is \s of \s cluster \s $cluster_id/x, "another cluster's file is pointed out");
 
 done_testing();

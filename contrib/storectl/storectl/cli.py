@@ -10,6 +10,7 @@ from argparse import ArgumentParser, Namespace, RawDescriptionHelpFormatter
 from pathlib import Path
 
 import psycopg2
+from psycopg2.errorcodes import INSUFFICIENT_PRIVILEGE
 
 from storectl import VERSION, arguments, commands
 from storectl.database import describe, is_unavailable
@@ -23,6 +24,7 @@ EPILOG = """exit status:
   3  could not connect, or the cluster is unavailable
   4  the cluster is available but has problems, or some members were skipped
   5  a destructive step was not confirmed"""
+GRANT_HINT = 'Use another role, or have a superuser give this one access with "storectl grant".'
 
 
 def build_parser(first_argument: str) -> ArgumentParser:
@@ -77,7 +79,8 @@ def main() -> int:
         return fail(options, str(error), error.hint, error.code)
     except psycopg2.Error as error:
         code = Exit.UNAVAILABLE if is_unavailable(error) else Exit.FAILED
-        return fail(options, describe(error), error.diag.message_hint, code)
+        fallback = GRANT_HINT if error.pgcode == INSUFFICIENT_PRIVILEGE else None
+        return fail(options, describe(error), error.diag.message_hint or fallback, code)
     except BrokenPipeError:
         # Python flushes standard output once more at exit.
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())

@@ -42,7 +42,7 @@ FIELDS = {
     "StatusResponse": "2:version:string",
     # The store's own; see src/etcd_api/quota_list.c.  A limit of -1 is none.
     "Quota": "1:prefix:bytes 2:keys:int64 3:max_keys:int64 4:bytes:int64 5:max_bytes:int64",
-    "QuotaListRequest": "",
+    "QuotaListRequest": "1:key:bytes 2:range_end:bytes",
     "QuotaListResponse": "2:quotas:*Quota",
     # See src/etcd_api/maintenance.c.
     "ClusterIdRequest": "",

@@ -9,6 +9,7 @@ from storectl import arguments
 from storectl.database import Session
 from storectl.errors import CommandError, Exit
 from storectl.manifest.kinds import Catalog, Kind, plural
+from storectl.output import warn
 from storectl.visibility import Scope
 
 TIME_HELP = "a timestamp, or a duration before now such as 10m or 1h30m"
@@ -70,6 +71,12 @@ def resolve_time(session: Session, text: str | None) -> str | None:
         interval = re.sub(r"[dhms]", r" \g<0> ", text)
         return str(session.value("SELECT now() - %s::interval", interval))
     return text
+
+
+def warn_of_missing_zone(session: Session, text: str | None) -> None:
+    if text and re.fullmatch(r"\d{4}-\d\d-\d\d([ T][\d:.]+)?", text.strip()):
+        moment = session.value("SELECT %s::timestamptz::text", text)
+        warn(f'"{text}" has no time zone; the server reads it as {moment}')
 
 
 def has_origin_rules(session: Session) -> bool:

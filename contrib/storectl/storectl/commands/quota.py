@@ -48,11 +48,17 @@ def open_session(options: Namespace) -> Session:
 
 def set_quota(options: Namespace) -> Exit:
     """Count the keys with a prefix, and replace their limits."""
-    if options.prefix and not options.prefix.endswith(b"/"):
+    if not options.prefix:
+        warn("an empty prefix covers all keys")
+    elif not options.prefix.endswith(b"/"):
         warn("a prefix without a final slash also covers tenants with longer names")
     limits = {"max_keys": options.max_keys, "max_size": options.max_size}
     query = "SELECT store.set_quota(%s, %s, %s)"
-    open_session(options).rows(query, options.prefix, *limits.values())
+    session = open_session(options)
+    session.rows(query, options.prefix, *limits.values())
+    for row in session.rows(f"{QUOTAS} WHERE decode(prefix, 'escape') = %s", options.prefix):
+        if row["status"] == "full":
+            warn(f"the prefix has {row['keys']} keys of {row['size']}, so the quota is full")
     keys, size = ("unlimited" if limit is None else limit for limit in limits.values())
     report(options, limits, printable(f"the quota is set: keys {keys}, size {size}"))
     return Exit.OK

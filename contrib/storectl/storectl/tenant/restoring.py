@@ -5,6 +5,7 @@ no progress to keep: a repeated command finds fewer differences.
 """
 
 import hashlib
+import os
 import tempfile
 import time
 from argparse import Namespace
@@ -15,11 +16,12 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import NamedTuple
 
+from storectl.cluster_id import is_related
 from storectl.database import Session, connect
 from storectl.errors import CommandError, Exit
 from storectl.etcd import shown
 from storectl.etcd_calls import EtcdCalls, await_deletion, call, decode
-from storectl.etcd_messages import Message, delete, pb, put
+from storectl.etcd_messages import Message, delete, pb, prefix_end, put
 from storectl.output import Table, confirm, progress, report, warn
 from storectl.snapshot_file import SnapshotFile
 from storectl.tenant import leases, records, sources
@@ -129,19 +131,22 @@ def check_quota(quota: Message, plan: Plan) -> None:
     )
     n_keys = quota.keys + len(wanted) - len(live)
     n_bytes = quota.bytes + sum(wanted.values()) - sum(live.values())
-    if (0 <= quota.max_keys < n_keys and wanted.keys() - live.keys()) or (
-        0 <= quota.max_bytes < n_bytes and any(map(plan.grows, wanted))
-    ):
-        raise CommandError(
-            f"{n_keys} keys of {n_bytes} bytes would exceed the quota of {shown(prefix)};"
-            " nothing was changed",
-            'Raise it with "storectl quota set".',
-        )
+    if 0 <= quota.max_keys < n_keys and wanted.keys() - live.keys():
+        excess = f"{n_keys - quota.max_keys} keys"
+    elif 0 <= quota.max_bytes < n_bytes and any(map(plan.grows, wanted)):
+        excess = f"{n_bytes - quota.max_bytes} bytes"
+    else:
+        return
+    raise CommandError(
+        f"the restore would exceed the quota of {shown(prefix)} by {excess}; nothing was changed",
+        'Raise it with "storectl quota set".',
+    )
 
 
 def check_quotas(session: Session, plan: Plan, prefix: bytes) -> None:
     if session.version() not in ("0.1", "0.2"):
-        for quota in call(session, "Quota/QuotaList").quotas:
+        response = call(session, "Quota/QuotaList", key=prefix, range_end=prefix_end(prefix))
+        for quota in response.quotas:
             if prefix.startswith(quota.prefix) or quota.prefix.startswith(prefix):
                 check_quota(quota, plan)
 
@@ -219,16 +224,11 @@ def spool_past(session: Session, options: Namespace, path: Path) -> Scope:
     return scope
 
 
-@contextmanager
-def kept_unless_done(spool: Path, *, is_needed: bool) -> Iterator[None]:
-    """The time may have left the default history when the command is repeated."""
-    kept = spool.with_suffix(".snapshot")
-    if is_needed:
-        kept.hardlink_to(spool)
-        progress(f"if this fails, restore {kept} instead of using --at, and then delete it")
-    yield
-    if is_needed:
-        kept.unlink()
+def describe_source(session: Session, file: SnapshotFile) -> None:
+    progress(f"the snapshot was saved at {file.summary()['saved_at']}")
+    own = sources.cluster_id_of(session)
+    if file.cluster_id and own and not is_related(file.cluster_id, own):
+        warn(f"the snapshot is of cluster {file.cluster_id}, but this is cluster {own}")
 
 
 @contextmanager
@@ -251,15 +251,20 @@ def conclusion(plan: Plan, scope: Scope, revision: int) -> str:
 
 def run(options: Namespace) -> Exit:
     prefix: bytes = options.prefix
-    with ExitStack() as stack:
+    with ExitStack() as cleanup:
         session = connect(options)
         path, scope = options.file, Scope(prefix)
         if path is None:
-            path = Path(stack.enter_context(tempfile.NamedTemporaryFile()).name)
+            descriptor, name = tempfile.mkstemp(prefix="storectl-", suffix=".snapshot")
+            os.close(descriptor)
+            path = Path(name)
+            cleanup.callback(path.unlink)
             scope = spool_past(session, options, path)
         file = SnapshotFile.verify(path)
         if not prefix.startswith(file.prefix or b""):
             raise CommandError(f"{path} has only the prefix {shown(file.prefix or b'')}")
+        if options.file:
+            describe_source(session, file)
 
         plan = make_plan(session, file, scope)
         counts = Counter(action for _, action in plan.actions())
@@ -271,12 +276,15 @@ def run(options: Namespace) -> Exit:
         if counts.keys() - {"keep"}:
             progress(f"plan:\n{describe(plan, prefix)}")
             confirm(options, "The tenant's API servers should be stopped meanwhile.")
-            with (
-                kept_unless_done(path, is_needed=options.file is None and scope.origin is None),
-                leases.kept_alive(connect(options), plan.choices),
-            ):
+            on_success = ExitStack()
+            if options.file is None and scope.origin is None:
+                # The time may have left the default history when the command is repeated.
+                on_success = cleanup.pop_all()
+                progress(f"if this fails, restore {path} instead of using --at, and then delete it")
+            with leases.kept_alive(connect(options), plan.choices):
                 with partial_unless_done(prefix):
                     write(session, plan, file, prefix)
                 check_result(session, plan, scope)
+            on_success.close()
     report(options, result, conclusion(plan, scope, file.revision))
     return Exit.OK

@@ -11,6 +11,7 @@ from storectl.etcd_calls import call
 from storectl.etcd_messages import prefix_end
 from storectl.tenant import records
 from storectl.tenant.records import Key, Lease
+from storectl.timeline import warn_of_missing_zone
 
 # Fewer than 100 MB, even of the largest values that etcd's defaults allow.
 PAGE_KEYS = 64
@@ -80,13 +81,17 @@ def current(session: Session, prefix: bytes, revision: int) -> Iterator[Key | Le
         yield Lease(lease, granted_ttl(session, lease))
 
 
+def cluster_id_of(session: Session) -> str | None:
+    """Unlike store.status, this needs only a grant on keys."""
+    if session.version() in ("0.1", "0.2"):
+        return session.cluster_id()
+    return str(call(session, "Identity/ClusterId").id)
+
+
 def save(session: Session, prefix: bytes) -> Iterator[bytes]:
     """Yield a snapshot file of the prefix, at one revision."""
     revision = check_readable(session, prefix)
-    if session.version() in ("0.1", "0.2"):
-        cluster_id = session.cluster_id()
-    else:
-        cluster_id = call(session, "Identity/ClusterId").id
+    cluster_id = cluster_id_of(session)
     return records.write(prefix, revision, cluster_id, current(session, prefix, revision))
 
 
@@ -103,6 +108,7 @@ def find_past(session: Session, prefix: bytes, time: str) -> tuple[Scope, int]:
     if not re.match(r"\d{4}-\d\d-\d\d", time):
         hint = "Write it like '2026-03-01 09:30+00', so that a repeated command means the same."
         raise CommandError("--at needs a date and a time", hint, Exit.USAGE)
+    warn_of_missing_zone(session, time)
     if session.value("SELECT %s::timestamptz > clock_timestamp()", time):
         raise CommandError(f"{time} is in the future", "Check the time zone.")
     origin = origin_of(session, prefix)
