@@ -74,6 +74,19 @@ class Revert(MirrorCase):
         self.assertRegex(self.revert(before), r"(?s)\A0\n.*a: old")
         self.assertRegex(self.revert(after), r"(?s)\A0\n.*a: bad")
 
+    def test_revision_must_be_one_of_the_object(self):
+        self.write("good")
+        self.follows()
+        self.follows()
+        other = self.session.value("SELECT max(mod_revision) FROM store.keys")
+        self.assertRegex(self.revert(other), r"(?s)\A2\n.*not a resourceVersion")
+
+    def test_nul_is_kept(self):
+        self.write("good", spec=[{"k\0": "a\0\ufffd"}])
+        self.write("bad")
+        self.check_equal()
+        self.assertIn('"k\\0": "a\\0\ufffd"', self.revert(self.revision_of("good")))
+
     def test_gap_in_which_the_object_did_not_change(self):
         self.kill()
         self.server.write("configmaps", "other", {})

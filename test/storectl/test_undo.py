@@ -25,6 +25,7 @@ def deleted(kind, fields, encryption=None):
     return State(
         key=None,
         object=value,
+        stored=None,
         encryption=encryption,
         began_at=datetime.now(UTC),
         final_status=None,
@@ -98,7 +99,8 @@ class Revert(unittest.TestCase):
 
     def test_secret_is_not_overwritten_by_a_state_without_its_values(self):
         def usable(**fields):
-            return usable_state("secret/a", "/r", [{"kind": "Secret", **fields}])
+            session = Mock(named_rows=lambda *_: [{"value": b""}])
+            return usable_state(session, Mock(), "/r", 1, [{"kind": "Secret", **fields}])
 
         self.assertEqual(usable(data={"a": "Yg=="})["data"], {"a": "Yg=="})
         self.assertRaisesRegex(CommandError, "not mirrored", usable, data={"a": "(redacted)"})

@@ -197,4 +197,20 @@ fails([ @revert, '--dry-run' ], 0, qr/server-side apply by "gitops" may conflict
 succeeds([ 'revert', @api, qw(service/web -y --to), $complete, '--dry-run' ],
 	'a Service keeps its new address');
 
+# SQL shows U+0000 as U+FFFD.
+my %written;
+for my $code (qw(0000 fffd))
+{
+	kubectl(qw(create -f -), \qq{{"apiVersion": "v1", "kind": "ConfigMap",
+		"metadata": {"name": "u$code"}, "data": {"a": "x\\u$code"}}});
+	$written{$code} = field("cm/u$code", '.metadata.resourceVersion');
+	kubectl('label', "cm/u$code", 'changed=yes');
+}
+succeeds([ 'revert', @api, qw(cm/ufffd -y --to), $written{fffd} ], 'U+FFFD itself is reverted');
+refuses($state, [ 'revert', @api, qw(cm/u0000 -y --to), $written{'0000'} ], 1, qr/has U[+]0000/,
+	'a revert that would replace a character');
+kubectl(qw(delete cm/u0000));
+refuses($state, [ @undelete, qw(cm/u0000 -y) ], 1, qr/has U[+]0000.*without --kubeconfig/,
+	'an undelete that would');
+
 done_testing();

@@ -213,6 +213,10 @@ is(sql($CONTENT),
 	'the content is exact; status, finalizers and TTL stay');
 fails([ @revert, '-y' ], 0, qr/finalizers has changed too, and is not reverted/,
 	'a repeated revert names what still differs');
+my ($one) = map { sql(qq{SELECT resource_version
+	FROM store.put(object('Flag', 'shop', 'f', '{"on": [$_]}'))}) } qw(1 true);
+succeeds([ 'revert', @oncall, qw(flag/f -y --wait=0 --to), $one ], 'true differs from 1');
+is(sql(q{SELECT object -> 'on' FROM store.resources WHERE kind = 'Flag'}), '[1]', 'it is undone');
 unlike(slurp_file($node->logfile) =~ s/^.*?SELECT store.put.*?ttl//sr, qr/aHVudGVy/,
 	'the values are not logged');
 

@@ -17,7 +17,7 @@ from typing import Any
 from psycopg2.errors import SerializationFailure
 
 from storectl import arguments
-from storectl.database import Session, connect
+from storectl.database import Row, Session, connect
 from storectl.errors import CommandError, Exit
 from storectl.history import diff
 from storectl.history.coverage import timestamp
@@ -32,11 +32,13 @@ from storectl.timeline import (
     resolve_target,
     resolve_time,
     revision_at,
+    warn_of_missing_zone,
 )
 from storectl.undo import manifests
 from storectl.undo import options as shared
 from storectl.undo.cluster import Cluster, check_not_terminating, is_terminating
-from storectl.undo.dating import Dating
+from storectl.undo.dating import Dating, is_mirrored
+from storectl.undo.exact import exact
 from storectl.undo.selection import IS_TARGET, identity
 from storectl.undo.states import dig, entries
 from storectl.visibility import Visibility
@@ -47,6 +49,14 @@ ATTEMPTS = 20
 MOMENT = """
     SELECT greatest(least(at, now()), 'epoch') AS at, at > now() AS is_future, now()
     FROM CAST(%s AS timestamptz) AS at
+"""
+
+STORED = f"""
+    SELECT value, mod_revision FROM store.keys
+    WHERE origin = %(origin)s AND {IS_TARGET} AND mod_revision <= %(revision)s
+    UNION ALL SELECT previous_value, previous_mod_revision FROM store.key_history
+    WHERE origin = %(origin)s AND {IS_TARGET}
+        AND previous_mod_revision <= %(revision)s AND revision > %(revision)s
 """
 
 # The objects stay in the server, so that numbers keep their digits and Secrets stay out of logs.
@@ -143,15 +153,26 @@ def states_at(session: Session, target: Target, origin: str, revision: int) -> l
     ]
 
 
-def usable_state(target: Target, origin: str, states: list[Object]) -> Object:
+def stored_at(session: Session, target: Target, origin: str, revision: int) -> Row:
+    rows = session.named_rows(STORED, identity(target) | {"revision": revision, "origin": origin})
+    if not rows:
+        raise CommandError(f"that state of {target} has left the history")
+    return rows[0]
+
+
+def usable_state(
+    session: Session, target: Target, origin: str, revision: int, states: list[Object]
+) -> Object:
     if len(states) != 1:
         problem = "had several API versions" if states else "did not exist"
         raise CommandError(f"{target} {problem} at that time", 'See "storectl history".')
-    past = states[0]
-    if origin != "sql" and "unreadable" in past:
+    if origin == "sql":
+        return states[0]
+    past = exact(states[0], bytes(stored_at(session, target, origin, revision)["value"]))
+    if "unreadable" in past:
         hint = "Delete it, and use undelete with --at and without --kubeconfig."
         raise CommandError(f"the state of {target} is unreadable: {past['unreadable']}", hint)
-    if origin != "sql" and past["kind"] == "Secret" and is_redacted(past):
+    if past["kind"] == "Secret" and is_redacted(past):
         raise CommandError(f"the values of {target} were not mirrored")
     return past
 
@@ -162,12 +183,24 @@ def state_of_revision(
     if revision > (newest := session.begin_reading()):
         message = f"revision {revision} is beyond the store's newest, which is {newest}"
         raise CommandError(message, 'Use one that "storectl history" shows.', Exit.USAGE)
-    return revision, usable_state(target, origin, states_at(session, target, origin, revision))
+    states = states_at(session, target, origin, revision)
+    past = usable_state(session, target, origin, revision, states)
+    if (
+        is_mirrored(session, origin)
+        and stored_at(session, target, origin, revision)["mod_revision"] != revision
+    ):
+        raise CommandError(
+            f"{target} was not written at revision {revision}",
+            'Use one that "storectl history" shows, not a resourceVersion of the mirrored cluster.',
+            Exit.USAGE,
+        )
+    return revision, past
 
 
 def state_of_time(
     session: Session, cluster: Cluster | None, target: Target, origin: str, options: Namespace
 ) -> tuple[int, Object]:
+    warn_of_missing_zone(session, options.to)
     text = resolve_time(session, options.to)
     (moment,) = session.rows(MOMENT, text)
     if moment["is_future"]:
@@ -176,8 +209,8 @@ def state_of_time(
     revision = revision_at(session, text, target.kind.name, origin)
     read = partial(states_at, session, target, origin)
     dating = Dating(session, target, origin, moment["at"], revision)
-    if origin == "sql" or not dating.is_mirrored():
-        return revision, usable_state(target, origin, read(revision))
+    if not is_mirrored(session, origin):
+        return revision, usable_state(session, target, origin, revision, read(revision))
 
     # The server warns of any gap around the revision, whether or not it concerns this object.
     def read_quietly(revision: int) -> list[Object]:
@@ -187,8 +220,8 @@ def state_of_time(
 
     states = read_quietly(revision)
     dating.check(None if options.other_cluster else cluster, existed=bool(states))
-    past = usable_state(target, origin, states)
-    dating.warn_of_late_change(past, read_quietly)
+    past = usable_state(session, target, origin, revision, states)
+    dating.warn_of_late_change(states[0], read_quietly)
     return revision, past
 
 
@@ -212,7 +245,7 @@ def write(
         if live is None:
             raise gone()
         check_not_terminating(live)
-        if seen and manifests.content(live) != manifests.content(seen):
+        if seen and manifests.differ(live, seen):
             break
         with suppress(Changed):
             return live, place.write(live, dry_run=seen is None)
@@ -223,7 +256,7 @@ def is_kept(before: Any, written: Any, now: Any) -> bool:
     """Tell whether the fields that were changed still have their new values."""
     if isinstance(before, dict) and isinstance(written, dict) and isinstance(now, dict):
         return all(is_kept(before.get(k), written.get(k), now.get(k)) for k in before | written)
-    return bool(written in (before, now))
+    return manifests.is_equal(written, before) or manifests.is_equal(written, now)
 
 
 def warn_of_kept(past: Object, live: Object) -> None:
@@ -269,7 +302,7 @@ def run(options: Namespace) -> Exit:
     changes = list(diff.lines(manifests.content(live), manifests.content(planned)))
     summary = {"origin": origin, "revision": revision, "changes": changes}
     warn_of_kept(past, live)
-    if manifests.content(live) == manifests.content(planned):
+    if not manifests.differ(live, planned):
         report(options, summary, f"{target} already has that content.")
         return Exit.OK
     report(options, summary, "\n".join(changes))

@@ -23,6 +23,7 @@ from storectl.timeline import (
     add_target,
     resolve_target,
     resolve_time,
+    warn_of_missing_zone,
 )
 from storectl.undo import api_plan, completeness, hazards, manifests, raw, rules, selection
 from storectl.undo import options as shared
@@ -202,6 +203,7 @@ def run(options: Namespace) -> Exit:
     cluster = shared.open_cluster(options)
     session = connect(options)
     target = resolve_target(session, options)
+    warn_of_missing_zone(session, options.at)
     filters = rules.Filters(HistoryCatalog(session), options)
     origin = find_origin(session, cluster, target, options)
     named = [*filters.named, f"{target.kind.name}/{target.name}"]

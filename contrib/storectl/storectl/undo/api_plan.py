@@ -10,6 +10,7 @@ from storectl.manifest.kinds import BUILTIN, DEFINITION
 from storectl.output import warn
 from storectl.undo import manifests
 from storectl.undo.cluster import Cluster, in_parallel, is_terminating
+from storectl.undo.exact import LOSSY
 from storectl.undo.manifests import ANNOTATIONS, assign
 from storectl.undo.rules import ACCOUNT, CLAIM, LEFT, SECRET, is_token
 from storectl.undo.selection import NAMESPACE
@@ -42,6 +43,8 @@ def stage(state: State) -> int:
 
 def limitation(state: State) -> str | None:
     """Tell why the history has no usable manifest of an object."""
+    if state.is_unreadable and state.object["unreadable"] == LOSSY:
+        return f"{CANNOT}{LOSSY}; restore it without --kubeconfig"
     if state.is_unreadable:
         return ENCRYPTED if state.encryption else f"{CANNOT}it is unreadable"
     if state.type == SECRET and not is_token(state) and is_redacted(state.object):
@@ -104,7 +107,7 @@ class ApiPlan:
                 if state is self.plan[0]:  # or its last deletion would be that of the new claim
                     advice += f" with --at {(state.began_at - timedelta.resolution).isoformat()}"
                 return f"{CANNOT}a new claim lacks the data of volume {volume}; {advice}"
-        if not limitation(state) and manifests.content(live) != manifests.content(state.object):
+        if not limitation(state) and manifests.differ(live, state.object):
             self.different.append(state)
         return EXISTS
 

@@ -42,6 +42,16 @@ VERSIONS = f"""
 IS_CUT_OVER = "SELECT true FROM store.mirrors WHERE state = 'finished' AND starts_with(%s, prefix)"
 
 
+def gaps_of(session: Session, origin: str) -> list[Gap]:
+    gaps = (Gap(**row) for row in session.rows(GAPS))
+    return [gap for gap in gaps if overlaps(gap.prefix, origin)]
+
+
+def is_mirrored(session: Session, origin: str) -> bool:
+    """Each mirror has a gap for its initial copy."""
+    return origin != "sql" and bool(gaps_of(session, origin))
+
+
 class Dating:
     """An object of an API server at a time, which is that of "revision" in the store."""
 
@@ -50,14 +60,6 @@ class Dating:
     ) -> None:
         self.session, self.target, self.origin, self.at = session, target, origin, at
         self.parameters = identity(target) | {"origin": origin, "revision": revision}
-
-    def gaps(self) -> list[Gap]:
-        gaps = (Gap(**row) for row in self.session.rows(GAPS))
-        return [gap for gap in gaps if overlaps(gap.prefix, self.origin)]
-
-    def is_mirrored(self) -> bool:
-        """Each mirror has a gap for its initial copy."""
-        return bool(self.gaps())
 
     def arrivals(self) -> list[Row]:
         return self.session.named_rows(ARRIVALS, self.parameters)
@@ -90,7 +92,7 @@ class Dating:
         """Refuse if a change from before the time can be missing, or be dated much later."""
         is_current = cluster is not None and self.wait_for_copy(cluster)
         arrivals = [row["revision"] for row in self.arrivals()]
-        for gap in self.gaps():
+        for gap in gaps_of(self.session, self.origin):
             if not (gap.since or self.at) <= self.at <= (gap.until or self.at):
                 continue
             if gap.reason == "new kind" and existed:
@@ -108,7 +110,7 @@ class Dating:
             revision, delay = arrival["revision"], arrival["at"] - self.at
             if delay > timedelta(seconds=DELAY_SECONDS):
                 return
-            if any(manifests.content(s) != manifests.content(past) for s in states_at(revision)):
+            if any(manifests.differ(state, past) for state in states_at(revision)):
                 warn(
                     f"the mirror received a change {delay.total_seconds():.1f} s after that time,"
                     f" which may have been made before it; to keep it, use --to {revision}"

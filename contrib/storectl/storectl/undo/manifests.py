@@ -140,3 +140,16 @@ def content(value: Object) -> Object:
     result = fresh(value)
     assign(result, ("metadata", "finalizers"), None)
     return result
+
+
+def is_equal(one: Any, other: Any) -> bool:
+    """Compare JSON values.  For Python, True equals 1."""
+    if isinstance(one, dict) and isinstance(other, dict):
+        return one.keys() == other.keys() and all(is_equal(one[k], other[k]) for k in one)
+    if isinstance(one, list) and isinstance(other, list):
+        return len(one) == len(other) and all(map(is_equal, one, other))
+    return bool(one == other) and isinstance(one, bool) == isinstance(other, bool)
+
+
+def differ(one: Object, other: Object) -> bool:
+    return not is_equal(content(one), content(other))

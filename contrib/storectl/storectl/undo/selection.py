@@ -9,6 +9,7 @@ from storectl.errors import CommandError
 from storectl.manifest.kinds import DEFINITION
 from storectl.output import warn
 from storectl.timeline import Target, resolve_time, revision_at
+from storectl.undo.exact import exact
 from storectl.undo.states import KEYS, RESOURCES, History, Period, State, can_read, dig, entries
 from storectl.visibility import Visibility
 
@@ -145,6 +146,9 @@ def select(history: History, target: Target, at: str | None, *, as_new: bool) ->
     if as_new and root and root.type != NAMESPACE:
         states += dependents(history, states, period, target.namespace)
         states += claims(history, states, period)
+    for state in states:
+        if as_new and state.stored:
+            state.object = exact(state.object, bytes(state.stored))
     if root:
         root.is_named = True
     gaps = history.session.rows(GAPS, period.moment + 1, history.origin)

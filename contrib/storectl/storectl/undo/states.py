@@ -8,6 +8,7 @@ from typing import Any
 from storectl.database import Session
 from storectl.kube.client import Object
 from storectl.output import printable
+from storectl.undo.exact import REPLACEMENT
 
 NEVER = 2**63 - 1  # a revision
 RBAC = "rbac.authorization.k8s.io"
@@ -41,6 +42,7 @@ class State:
     namespace: str | None
     name: str
     object: Object  # empty if the object was terminating throughout the history
+    stored: memoryview | None  # the key's value, if the object may have lost characters
     revision: int | None  # at which this state was written
     replaced: int | None  # with the ordinal, the history row that holds it
     ordinal: int | None
@@ -117,7 +119,7 @@ class Source:
 KEYS = Source(
     r"""(SELECT origin, key, api_group, kind, namespace, name, revision, ordinal, at, deleted,
         previous_mod_revision AS state, previous_create_revision AS life,
-        previous_lease <> 0 AS is_leased, length(previous_value) AS size,
+        previous_lease <> 0 AS is_leased, length(previous_value) AS size, previous_value AS stored,
         substring(encode(substring(previous_value FOR 400), 'escape'),
             '^k8s:enc:[^:]*:[^:]*:[^:]*') AS encryption,
         CASE WHEN (api_group, kind) = ('apiextensions.k8s.io', 'CustomResourceDefinition')
@@ -132,7 +134,7 @@ RESOURCES = Source(
     """(SELECT 'sql'::text AS origin, NULL::bytea AS key, api_group, version, kind, namespace, name,
         resource_version AS revision, ordinal, at, type = 'DELETED' AS deleted,
         previous_version AS state, previous #> '{metadata,uid}' AS life, false AS is_leased,
-        0 AS size, NULL::text AS encryption, previous AS object
+        0 AS size, NULL::bytea AS stored, NULL::text AS encryption, previous AS object
     FROM store.state_history)""",
     "api_group, version, kind, namespace, name",
     """(api_group, version, kind, name) = (d.api_group, d.version, d.kind, d.name)
@@ -153,6 +155,7 @@ DELETIONS = """
     SELECT d.origin, d.key, d.api_group AS "group", d.kind, d.namespace, d.name,
         coalesce(i.object, '{{}}') AS object, i.state AS revision, i.revision AS replaced,
         i.ordinal, coalesce(i.size, 0) AS size, i.encryption,
+        CASE WHEN strpos(i.object::text, %(replacement)s) > 0 THEN i.stored END AS stored,
         coalesce(b.revision, d.revision) AS began, coalesce(b.at, d.at) AS began_at,
         d.revision AS deleted, d.object -> 'status' AS final_status, d.is_leased,
         EXISTS (SELECT FROM {live} WHERE {same_name}) AS is_live, {selected} AS is_selected,
@@ -208,6 +211,7 @@ class History:
             "selector": selector,
             "named": named,
             "mark": PREVIOUS_UID,
+            "replacement": REPLACEMENT,
         }
 
     def deletions(self, period: Period, condition: str, **parameters: object) -> list[State]:
