@@ -342,6 +342,20 @@ class Guards(MirrorCase):
         kinds = [Resource(group, "v1", "S", "secrets", True, frozenset()) for group in ("", "a.b")]
         self.assertEqual([api_kinds.matches(kind, ["secrets"]) for kind in kinds], [True, False])
 
+    def test_singular_names_a_kind(self):
+        self.start("--skip-kinds=Secret", "--kinds=*,event")
+        self.follows()
+        self.assertEqual([list(self.copy(kind)) for kind in ("Secret", "Event")], [[], ["first"]])
+
+    def test_mistyped_kind_deletes_nothing(self):
+        self.start()
+        self.follows()
+        self.start("--kinds=secrets")
+        self.fails("the copy has configmaps, widgets")
+        self.start("--kinds=secrets,confgmaps", "--relist")
+        self.fails('no kind matches "confgmaps"')
+        self.assertEqual(*self.both_sides())
+
     def test_other_cluster_is_refused(self):
         self.start()
         self.check_equal()

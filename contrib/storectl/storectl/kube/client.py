@@ -1,6 +1,7 @@
 """Requests to an API server, as plain JSON: the library's models would drop unknown fields."""
 
 import json
+import re
 import socket
 import threading
 import time
@@ -79,7 +80,8 @@ class Client:
                 self.load()
 
     def unavailable(self, error: Exception) -> CommandError:
-        return CommandError(f"{self.server}: {error}", code=Exit.UNAVAILABLE)
+        reason = re.sub(r"<urllib3\.[^>]*>[:,] ", "", str(error))
+        return CommandError(f"{self.server}: {reason}", code=Exit.UNAVAILABLE)
 
     def send(self, method: str, target: str, headers: dict[str, str], **options: object) -> Any:
         from urllib3.exceptions import HTTPError

@@ -16,8 +16,8 @@ from storectl.errors import CommandError
 from storectl.etcd import shown
 from storectl.etcd_messages import put
 from storectl.kube.client import Client
-from storectl.kube.discovery import Resource
-from storectl.mirror.api_kinds import DEFINING, Kinds, is_wanted
+from storectl.kube.discovery import Resource, discover
+from storectl.mirror.api_kinds import DEFINING, Kinds, is_wanted, unmatched
 from storectl.mirror.api_objects import Redactor, Renderer, is_secret
 from storectl.mirror.api_reader import Reader
 from storectl.mirror.api_source import OtherCluster, Source, identify
@@ -65,14 +65,23 @@ class ApiFollower:
         if state.source_prefix != API_SOURCE:
             message = f"{shown(self.prefix)} is a mirror of an etcd"
             raise CommandError(message, "Choose another --origin, or --remove that mirror.")
-        if self.options.relist:
+        if not self.options.relist:
+            Source(self.client, state.cluster_id, state.source).check(self.source.cluster_id)
+        self.check_dropped_kinds()
+
+    def check_dropped_kinds(self) -> None:
+        copied = [position.resource for position in self.target.positions().values()]
+        dropped = ", ".join(
+            str(r) for r in copied if not is_wanted(r, self.options) and self.target.has_objects(r)
+        )
+        if not dropped:
             return
-        Source(self.client, state.cluster_id, state.source).check(self.source.cluster_id)
-        for name, position in self.target.positions().items():
-            resource = position.resource
-            if not is_wanted(resource, self.options) and self.target.has_objects(resource):
-                message = f"the copy has {name}, which --kinds or --skip-kinds leaves out"
-                raise CommandError(message, "Add --relist to delete them from the copy.")
+        if unknown := unmatched(self.options.kinds, [*copied, *discover(self.client).preferred()]):
+            message = f'no kind matches "{unknown[0]}"; nothing was deleted from the copy'
+            raise CommandError(message, 'Use the names that "kubectl api-resources" shows.')
+        if not self.options.relist:
+            message = f"the copy has {dropped}, which --kinds or --skip-kinds leaves out"
+            raise CommandError(message, "Add --relist to delete them from the copy.")
 
     def redact(self, resource: Resource) -> None:
         """Remove stored values without the source's help: it may now forbid Secrets."""
@@ -133,7 +142,8 @@ class ApiFollower:
         for name, reader in sorted(self.kinds.readers.items(), reverse=True):
             problem, is_skipped = reader.problem, reader.is_skipped
             effect = f"skipping {name}" if is_skipped else f"{name} are stale"
-            self.kinds.report(name, problem and f"{effect}: {problem}")
+            advice = "" if is_skipped else f"; to drop them, use --skip-kinds {name} --relist"
+            self.kinds.report(name, problem and f"{effect}: {problem}{advice}")
             if is_skipped:
                 continue
             readers.append(reader)

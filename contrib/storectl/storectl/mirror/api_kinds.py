@@ -19,12 +19,8 @@ from storectl.mirror.api_target import RESERVED_BYTES, ApiTarget, Gap, Position,
 from storectl.mirror.follower import HEARTBEAT_SECONDS, RETRY_SECONDS
 from storectl.output import warn
 
-# Mirrored only if --kinds has one of these names.  The two kinds of Events are the same objects.
-OPTIONAL = {
-    "leases.coordination.k8s.io": ("leases", "leases.coordination.k8s.io"),
-    "events": ("events",),
-    "events.events.k8s.io": ("events.events.k8s.io",),
-}
+# Mirrored only if --kinds names them.  The two kinds of Events are the same objects.
+OPTIONAL = ("leases.coordination.k8s.io", "events", "events.events.k8s.io")
 # A change to one of these objects can add or remove kinds.
 DEFINING = ("CustomResourceDefinition", "APIService")
 CORE_PLURALS = {"endpoints"} | {builtin_kind("", entry).aliases[0] for entry in BUILTIN[""].split()}
@@ -35,14 +31,19 @@ PROBE_SECONDS = 1
 def matches(resource: Resource, patterns: list[str]) -> bool:
     """As in kubectl, "secrets" means those of the core group, and "deployments" any."""
     names = {str(resource)} | ({resource.plural} - CORE_PLURALS)
-    return any(fnmatchcase(name, pattern) for name in names for pattern in patterns)
+    singulars = {name.replace(resource.plural, resource.kind.lower(), 1) for name in names}
+    return any(p in singulars or fnmatchcase(name, p) for name in names for p in patterns)
+
+
+def unmatched(patterns: list[str], resources: list[Resource]) -> list[str]:
+    return [p for p in patterns if not any(matches(resource, [p]) for resource in resources)]
 
 
 def is_wanted(resource: Resource, options: Namespace) -> bool:
     if matches(resource, options.skip_kinds):
         return False
-    if names := OPTIONAL.get(str(resource)):
-        return any(name in options.kinds for name in names)
+    if str(resource) in OPTIONAL:
+        return matches(resource, [name for name in options.kinds if not set(name) & set("*?[")])
     # Undo recognizes the cluster by the namespace kube-system.
     return str(resource) == "namespaces" or matches(resource, options.kinds or ["*"])
 
@@ -143,9 +144,8 @@ class Kinds:
             self.report(version, f"skipping {version}: {reason}")
         broken = {version.rpartition("/")[0] for version in found.failures}
         served = [r for r in found.preferred() if r.verbs >= {"list", "watch"}]
-        for pattern in self.options.kinds + self.options.skip_kinds:
-            if not any(matches(resource, [pattern]) for resource in served):
-                self.report(pattern, f'no kind matches "{pattern}"; see "kubectl api-resources"')
+        for pattern in unmatched(self.options.kinds + self.options.skip_kinds, served):
+            self.report(pattern, f'no kind matches "{pattern}"; see "kubectl api-resources"')
         wanted = {
             str(r): replace(r, verbs=frozenset()) for r in served if is_wanted(r, self.options)
         }
