@@ -121,7 +121,9 @@ BEGIN ATOMIC
 			THEN 'CRITICAL' ELSE 'WARNING' END,
 		member, kind,
 		format('role "%s" lacks %s on member "%s", unlike on member "%s"', name,
-			string_agg(value, ', ' ORDER BY value COLLATE "C"), member, holder)
+			-- A member lists LOGIN only for a role that has access there.
+			coalesce(string_agg(value, ', ' ORDER BY value COLLATE "C")
+				FILTER (WHERE value <> 'LOGIN'), 'LOGIN'), member, holder)
 	FROM lack WHERE kind IN ('role', 'grant', 'key grant')
 	GROUP BY member, self, kind, name, holder
 	UNION ALL

@@ -52,7 +52,7 @@ my $three = $cluster->add_server('node3', steady => 1);
 $cluster->start_endpoint($three);
 my (undef, $notices) =
   StoreCluster::sqlstate($three, "SELECT store.join('@{[$cluster->address($one)]}')");
-like($notices, qr/not ready: .*role "app" lacks LOGIN, policy write_/, 'join() warns');
+like($notices, qr/not ready: .*role "app" lacks policy write_/, 'join() warns');
 is(sql($three, 'SELECT status FROM store.health()'), 'CRITICAL', 'the new member is not ready');
 ok(StoreCluster::poll('the log', sub { slurp_file($three->logfile) =~ /etcd.*role "app" lacks/ }),
 	'its etcd endpoint logs why');

@@ -79,7 +79,8 @@ $one->safe_psql('postgres', q{
 	SELECT store.revoke_keys('team', 'read', '\x00ff'); ALTER ROLE team PASSWORD 'new';
 	ALTER ROLE team RESET search_path; REVOKE pg_monitor FROM watcher});
 my @sync = (@login, qw(member sync --from one));
-fails([@sync], 5, qr/two: membership \(watcher\), policy \(team\)/, 'sync shows the differences');
+fails([@sync], 5, qr/two gains: role \(team\)\s+two loses: membership \(watcher\), policy \(team\)/,
+	'sync shows the differences');
 succeeds([ @sync, '--yes' ], 'sync');
 is(access_of($_), access_of($one), $_->name . ' follows the revocations') for $two, $three;
 like(succeeds([@sync], 'a second sync'), qr/already agree/, 'has nothing to do');

@@ -51,18 +51,25 @@ sub is_healthy
 	return ok(StoreCluster::poll($name, sub { (storectl(@status))[0] == 0 }), $name);
 }
 
-# Wait for a kind of finding about a member, and return the arguments of its repair.
-sub repair_of
+# Wait for a kind of finding about a member.
+sub finding_of
 {
 	my ($name, $kind) = @_;
-	my $finding = StoreCluster::poll(
+
+	return StoreCluster::poll(
 		"$kind on $name",
 		sub {
 			my ($code, $out) = storectl(@status, '--json');
 			my @found = map { @{ $_->{findings} } } @{ decode_json($out) };
 			return $code == 4 && (grep { $_->{member} eq $name && $_->{kind} eq $kind } @found)[0];
 		});
-	my (undef, @words) = shellwords($finding->{command});
+}
+
+# Return the arguments of a finding's repair.
+sub repair_of
+{
+	my @finding = @_;
+	my (undef, @words) = shellwords(finding_of(@finding)->{command});
 
 	return @words;
 }
@@ -97,6 +104,15 @@ sql('c', "ALTER SYSTEM SET store.initial_cluster = 'c=127.0.0.1:$port{c}'",
 	'SELECT pg_reload_conf()');
 health_warns('c', qr/store.initial_cluster lacks member "a"/, 'health warns of a stale list');
 succeeds([ repair_of('c', 'member list') ], 'the hint repairs a stale list');
+
+succeeds([qw(grant app read-keys --create)], 'a grant');
+sql($_, q{SELECT store.revoke_keys('app', 'read')}) for qw(a b);
+sql($_, 'SELECT pg_reload_conf()') for qw(a b c);
+my $drift = finding_of('a', 'grants');
+is($drift->{command}, undef, 'no repair gives back a revoked grant');
+my ($sync) = $drift->{advice} =~ /If "c" missed a revocation, run "storectl (.*?)"/;
+succeeds([ shellwords($sync), '--yes' ], 'the advice for a missed revocation');
+is(sql('c', q{SELECT count(*) FROM pg_policy WHERE 'app'::regrole = ANY (polroles)}), 0, 'revokes');
 
 sql('b', q{SELECT store.remove_member('c')});
 health_warns('a', qr/"c" .* is not a member/, 'health warns of a missing voter');

@@ -79,6 +79,10 @@ def create_extension(target: Session, wanted: Export | None) -> None:
     target.rows(SQL("CREATE EXTENSION IF NOT EXISTS store") + version)
 
 
+def labels(rows: list[Row]) -> list[str]:
+    return sorted({f"{row['kind']} ({row['name']})" for row in rows})
+
+
 def missing(wanted: list[Row], present: list[Row]) -> list[Row]:
     statements = {row["statement"] for row in present}
     return [row for row in wanted if row["statement"] not in statements]
@@ -161,9 +165,9 @@ def copy(target: Session, wanted: Export, *, revoke: bool) -> None:
         target.rows(";\n".join(statements))
     dialect = Dialect.of(target)
     if dialect.major != wanted.dialect.major:
-        changed = {f"{r['kind']} ({r['name']})" for r in wanted.rows if dialect.translate(r) != r}
+        changed = labels([row for row in wanted.rows if dialect.translate(row) != row])
         if changed:
-            warn(f"PostgreSQL {dialect.major} lacks features of: {', '.join(sorted(changed))}")
+            warn(f"PostgreSQL {dialect.major} lacks features of: {', '.join(changed)}")
     if (version := target.version()) != wanted.version:
         warn(
             f"copied grants from version {wanted.version} of the extension to version {version};"

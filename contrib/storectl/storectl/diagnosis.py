@@ -9,6 +9,7 @@ import re
 import shlex
 from collections.abc import Iterator
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
 from psycopg2.extensions import make_dsn, parse_dsn
@@ -344,9 +345,14 @@ class Diagnosis:
 
     def grants(self) -> Iterator[Finding]:
         for node in self.peers:
-            match = re.search(r'unlike on member "(.*?)"', node.facts["message"])
-            if match and match[1] in self.members:
-                command = self.commands.here("member", "sync", "--from", match[1])
-                advice = f'This copies the roles and grants of "{match[1]}", and revokes others.'
-                yield Finding(node.name, "grants", "roles or grants differ", command, None, advice)
+            match = re.search(r'member "([^"]*)", unlike on member "(.*?)"', node.facts["message"])
+            if match and self.members.keys() >= {*match.groups()}:
+                lacking, holding = match.groups()
+                # Only the operator knows whether a grant or a revocation was missed.
+                sync = partial(self.commands.here, "member", "sync", "--from")
+                advice = (
+                    f'If "{lacking}" missed a grant, run "{sync(holding)}".'
+                    f' If "{holding}" missed a revocation, run "{sync(lacking)}".'
+                )
+                yield Finding(lacking, "grants", "roles or grants differ", advice=advice)
                 return

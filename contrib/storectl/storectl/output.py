@@ -33,7 +33,7 @@ def wait_for(obstacle: Callable[[], str | None], timeout: float) -> None:
     while reason := obstacle():
         now = time.monotonic()
         if now - start > timeout:
-            hint = "The server keeps trying. Repeat the command to wait longer."
+            hint = 'The server keeps trying. Repeat the command, or see "storectl status".'
             raise CommandError(f"timed out: {reason}", hint, Exit.UNAVAILABLE)
         if now - reported > 3 + (now - start) / 10:
             progress(f"waiting: {reason}")

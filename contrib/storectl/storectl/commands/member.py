@@ -349,13 +349,15 @@ def sync(options: Namespace) -> Exit:
     bundle = Bundle.load(options.certs) if options.certs else None
     entries = member_list.unparse(current_entries(source, bundle))
     wanted = access.export(source)
-    changes = {}
+    changes, lines = {}, ""
     for name, session in sessions.items():
         lacking, surplus = access.differences(session, wanted)
         if rows := lacking + surplus:
-            changes[name] = sorted({f"{row['kind']} ({row['name']})" for row in rows})
+            changes[name] = access.labels(rows)
+        for verb, rows in ("gains", lacking), ("loses", surplus):
+            if rows:
+                lines += "\n" + printable(f"{name} {verb}: {', '.join(access.labels(rows))}")
     if changes:
-        lines = "".join("\n" + printable(f"{n}: {', '.join(c)}") for n, c in changes.items())
         confirm(options, f'These differ from "{options.member}", and will be replaced:{lines}')
     for name, session in sessions.items():
         if name in changes:
