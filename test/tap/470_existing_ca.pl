@@ -6,6 +6,7 @@ use warnings;
 use Authorities qw(openssl make_ca invalid_certificates);
 use File::Copy qw(copy move);
 use PostgreSQL::Test::Utils;
+use StoreCluster;
 use Storectl qw(succeeds fails);
 use StorectlGuards qw(refuses files overwrite);
 use Test::More;
@@ -86,8 +87,10 @@ is(openssl(qw(x509 -noout -enddate -in), "$sub/a/server.crt"),
 
 my $expired = make_ca("$top/expired");
 succeeds(certs($expired), 'a CA that is about to expire');
-overwrite("$expired/ca.crt", openssl(qw(x509 -days -1 -in), "$expired/ca.crt",
+overwrite("$expired/ca.crt", openssl(qw(x509 -days 0 -in), "$expired/ca.crt",
 	'-key', "$expired/ca.key"));
+my $issued = time;
+StoreCluster::poll('the expiry', sub { time > $issued });
 is_refused($expired, 'an expired CA', qr/"CN=expired" expired on/, '--renew');
 like(succeeds(certs($expired, qw(--rotate-ca trust)), 'following the hint'),
 	qr/certificates of the new CA/, 'no step waits for members that have an expired CA');

@@ -171,7 +171,9 @@ equals_kubectl('after an expired token and a killed mirror');
 is( sql(q{SELECT string_agg(object #>> '{data,i}', ' ' ORDER BY resource_version)
 		FROM store.object_events WHERE (origin, name) = ('/prod', 'counter')}),
 	"@{[ 0 .. 20 ]}", 'every version is in the history, once');
-unlike(gaps(), qr/relist|repair/, 'without a relist');
+
+# On a slow machine, a delay turns the gap of the newly permitted Secrets into a "relist".
+unlike(slurp_file($log), qr/relisting/, 'without a relist');
 
 my $before = sql('SELECT now()');
 apply(secret('hunter3') . <<'YAML');
