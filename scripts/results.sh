@@ -52,6 +52,7 @@ part()
 	say "    $(totals "$log.tap") in $((SECONDS - started)) s"
 	if grep -aq '^not ok' "$log.tap"; then
 		grep -av '^ok' "$log" | tail -n 400 | sed 's/^/    | /'
+		grep -aE '^ *# ' "$log" >>"$WORKSHOP/diagnostics" || true
 		return 1
 	fi
 }
@@ -67,6 +68,8 @@ sum_up()
 		status=1
 	fi
 	if grep -a '^not ok' "$results"; then
+		# CI may keep only the end of the output.
+		head -n 15 "$WORKSHOP/diagnostics" 2>/dev/null || true
 		status=1
 	fi
 	totals "$results"
