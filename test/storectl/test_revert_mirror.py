@@ -79,13 +79,16 @@ class Revert(MirrorCase):
         self.follows()
         self.follows()
         other = self.session.value("SELECT max(mod_revision) FROM store.keys")
-        self.assertRegex(self.revert(other), r"(?s)\A2\n.*not a resourceVersion")
+        for revision in other, self.revision_of("old") - 1:
+            self.assertRegex(self.revert(revision), r"(?s)\A2\n.*not a resourceVersion")
 
     def test_nul_is_kept(self):
-        self.write("good", spec=[{"k\0": "a\0\ufffd"}])
+        self.write("good", spec=[{"s": "a\0\ufffd", "k\0": 1, "k\ufffd": 2}])
         self.write("bad")
         self.check_equal()
-        self.assertIn('"k\\0": "a\\0\ufffd"', self.revert(self.revision_of("good")))
+        output = self.revert(self.revision_of("good"))
+        for line in 's: "a\\0\ufffd"', '"k\\0": 1', "k\ufffd: 2":
+            self.assertIn(line, output)
 
     def test_gap_in_which_the_object_did_not_change(self):
         self.kill()

@@ -170,7 +170,10 @@ def usable_state(
         return states[0]
     past = exact(states[0], bytes(stored_at(session, target, origin, revision)["value"]))
     if "unreadable" in past:
-        hint = "Delete it, and use undelete with --at and without --kubeconfig."
+        hint = (
+            "Edit it with kubectl. If nothing depends on it, a role with write-keys can instead"
+            " delete it, and use undelete with --at and without --kubeconfig."
+        )
         raise CommandError(f"the state of {target} is unreadable: {past['unreadable']}", hint)
     if past["kind"] == "Secret" and is_redacted(past):
         raise CommandError(f"the values of {target} were not mirrored")
@@ -184,17 +187,15 @@ def state_of_revision(
         message = f"revision {revision} is beyond the store's newest, which is {newest}"
         raise CommandError(message, 'Use one that "storectl history" shows.', Exit.USAGE)
     states = states_at(session, target, origin, revision)
-    past = usable_state(session, target, origin, revision, states)
-    if (
-        is_mirrored(session, origin)
-        and stored_at(session, target, origin, revision)["mod_revision"] != revision
+    if is_mirrored(session, origin) and (
+        not states or stored_at(session, target, origin, revision)["mod_revision"] != revision
     ):
         raise CommandError(
             f"{target} was not written at revision {revision}",
             'Use one that "storectl history" shows, not a resourceVersion of the mirrored cluster.',
             Exit.USAGE,
         )
-    return revision, past
+    return revision, usable_state(session, target, origin, revision, states)
 
 
 def state_of_time(

@@ -78,7 +78,7 @@ class ApiFollower:
             return
         if unknown := unmatched(self.options.kinds, [*copied, *discover(self.client).preferred()]):
             message = f'no kind matches "{unknown[0]}"; nothing was deleted from the copy'
-            raise CommandError(message, 'Use the names that "kubectl api-resources" shows.')
+            raise CommandError(message, 'Use the column NAME of "kubectl api-resources".')
         if not self.options.relist:
             message = f"the copy has {dropped}, which --kinds or --skip-kinds leaves out"
             raise CommandError(message, "Add --relist to delete them from the copy.")

@@ -17,9 +17,10 @@ def as_shown(text: str) -> str:
 def with_strings_of(original: Any, shown: Any) -> Any:
     """Only strings are taken over, because store.decode() also adds and converts fields."""
     if isinstance(original, dict) and isinstance(shown, dict):
-        names = {as_shown(name): name for name in original}
-        renamed = {names.get(name, name): field for name, field in shown.items()}
-        return {name: with_strings_of(original.get(name), field) for name, field in renamed.items()}
+        # Several names can be shown as one.
+        odd = {name: field for name, field in original.items() if REPLACEMENT in as_shown(name)}
+        plain = (name for name in shown if not (odd and REPLACEMENT in name))
+        return {name: with_strings_of(original.get(name), shown[name]) for name in plain} | odd
     if isinstance(original, list) and isinstance(shown, list) and len(original) == len(shown):
         return list(map(with_strings_of, original, shown))
     return original if isinstance(original, str) and as_shown(original) == shown else shown
