@@ -179,30 +179,24 @@ FROM (VALUES ('shard=7'), ('shard in (7,8)'), ('shard=7,app!=other'), ('missing'
 	AS s(selector), pg_temp.measure(selector) AS m;
 
 -- a change that leaves labels alone is HOT, and one of labels is not
--- (statistics come late and in order: when the last insertion is counted, so is
--- every change before it)
-CREATE FUNCTION pg_temp.updates(OUT updates bigint, OUT hot bigint)
+-- (statistics come late and in order, and include a batch that was given up after a slow flush)
+CREATE FUNCTION pg_temp.updates(awaited bigint, OUT updates bigint, OUT cold bigint)
 LANGUAGE plpgsql AS $$
-DECLARE
-	rows bigint;
 BEGIN
-	PERFORM store.create(jsonb_build_object('apiVersion', 'v1', 'kind', 'Crowd',
-		'metadata', jsonb_build_object('name', 'counted-' || gen_random_uuid())));
-	SELECT count(*) INTO rows FROM store.resources;
 	FOR i IN 1 .. 3000 LOOP
 		PERFORM pg_stat_clear_snapshot();
-		SELECT n_tup_upd, n_tup_hot_upd INTO updates, hot FROM pg_stat_user_tables
-		WHERE relid = 'store.resources'::regclass AND n_tup_ins - n_tup_del = rows;
+		SELECT n_tup_upd, n_tup_upd - n_tup_hot_upd INTO updates, cold FROM pg_stat_user_tables
+		WHERE relid = 'store.resources'::regclass AND n_tup_ins >= 10000 AND n_tup_upd >= awaited;
 		EXIT WHEN FOUND;
 		PERFORM pg_sleep(0.02);
 	END LOOP;
 END
 $$;
-SELECT updates, hot FROM pg_temp.updates() \gset before_
+SELECT updates, cold FROM pg_temp.updates(0) \gset before_
 SELECT count(store.patch('Crowd', 'g' || i * 400, '{"spec": {"a": "b"}}', namespace => 'many'))
 FROM generate_series(1, 20) i;
-SELECT updates - :before_updates AS updates, hot - :before_hot AS hot FROM pg_temp.updates();
+SELECT cold = :before_cold AS all_hot FROM pg_temp.updates(:before_updates + 20);
 SELECT count(store.patch('Crowd', 'g' || i * 400, '{"metadata": {"labels": {"a": "b"}}}',
 						 namespace => 'many'))
 FROM generate_series(1, 20) i;
-SELECT updates - :before_updates AS updates, hot - :before_hot AS hot FROM pg_temp.updates();
+SELECT cold = :before_cold AS all_hot FROM pg_temp.updates(:before_updates + 40);
