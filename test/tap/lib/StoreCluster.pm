@@ -267,10 +267,13 @@ sub poll
 
 	while (time() < $deadline)
 	{
+		my $began = time();
 		my $result = $code->();
 
 		return $result if $result;
-		usleep(50_000);
+
+		# A costly probe must leave the processors to what it waits for.
+		usleep(time() - $began > 0.3 ? 500_000 : 50_000);
 	}
 	fail("timed out waiting for $what");
 	return;
