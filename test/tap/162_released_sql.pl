@@ -116,7 +116,7 @@ sub run_sql_tests
 		grep { $_ ne 'setup' } map { basename($_, '.sql') } glob "$sources/sql_tests/sql/*.sql");
 	my $node = StoreCluster->server("regress_${release}_$objects",
 		install_path => Installation::make(files => \%files),
-		conf => "cluster_name = 'node1'\nautovacuum = off\nwal_level = replica\nfsync = off\n");
+		conf => "cluster_name = 'node1'\nautovacuum = off\nwal_level = replica\n");
 
 	# This test waits for store.health() to be OK, which it is only after the update.
 	@tests = grep { $_ ne 'shape' } @tests if $objects eq 'old';
