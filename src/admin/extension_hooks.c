@@ -42,8 +42,10 @@
 #include "nodes/parsenodes.h"
 #include "ipc/node_status.h"
 #include "storage/lmgr.h"
+#include "storage/proc.h"
 #include "tcop/utility.h"
 #include "utils/acl.h"
+#include "utils/guc.h"
 
 static object_access_hook_type prev_object_access_hook = NULL;
 static ProcessUtility_hook_type prev_ProcessUtility;
@@ -222,6 +224,19 @@ drops_store(const Node *stmt)
 		list_member(((const DropStmt *) stmt)->objects, makeString(pstrdup("store")));
 }
 
+/*
+ * Other members and monitors query the store's views at any time, and so lock a view before its
+ * tables.  DROP EXTENSION locks the tables first.  The process that detects a deadlock fails.
+ */
+static void
+let_others_detect_deadlocks(void)
+{
+	int			timeout = 10 * Min(DeadlockTimeout, PG_INT32_MAX / 10);
+
+	(void) set_config_option("deadlock_timeout", psprintf("%d", timeout), PGC_SUSET, PGC_S_SESSION,
+							 GUC_ACTION_LOCAL, true, 0, false);
+}
+
 static void
 process_utility(PlannedStmt *pstmt, const char *queryString, bool readOnlyTree,
 				ProcessUtilityContext context, ParamListInfo params,
@@ -237,7 +252,10 @@ process_utility(PlannedStmt *pstmt, const char *queryString, bool readOnlyTree,
 
 	/* The workers wait for all of it, and a busy server needs longer than store.max_apply_delay. */
 	if (drops_store(stmt) && OidIsValid(get_extension_oid("store", true)))
+	{
 		lock_conflict_spare_me();
+		let_others_detect_deadlocks();
+	}
 
 	/* pg_dump reads this table, and no other of the store. */
 	if (IsA(stmt, CopyStmt) && strstr(queryString, "store.dumped_policies WHERE false"))

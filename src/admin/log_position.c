@@ -10,14 +10,17 @@
 #include "admin/log_position.h"
 
 #include "api/api.h"
+#include "catalog/pg_extension.h"
 #include "catalog/pg_type.h"
 #include "cluster/recovery.h"
+#include "commands/extension.h"
 #include "common/compat.h"
 #include "common/subtransaction.h"
 #include "etcd_api/call.h"
 #include "executor/spi.h"
 #include "ipc/node_status.h"
 #include "protocol/command.h"
+#include "storage/lmgr.h"
 #include "utils/guc.h"
 
 #define POSITION_QUERY \
@@ -66,7 +69,7 @@ last_own_index(void)
 	return node->undecided && node->leader != 0 ? (int64) node->start_index : PG_INT64_MAX;
 }
 
-/* The caller's rollback restores the role and the settings. */
+/* The caller's rollback restores the role and the settings, and releases the locks. */
 static void
 query_position(void *argument)
 {
@@ -81,6 +84,9 @@ query_position(void *argument)
 	(void) api_limit_locks();
 	(void) set_config_option("search_path", "pg_catalog, pg_temp", PGC_USERSET, PGC_S_SESSION,
 							 GUC_ACTION_SAVE, true, 0, false);
+
+	/* Lock in the order of DROP EXTENSION and store.rejoin(), to avoid a deadlock. */
+	LockDatabaseObject(ExtensionRelationId, get_extension_oid("store", false), 0, AccessShareLock);
 	owner_enter(&scope);
 	if (SPI_execute_with_args(POSITION_QUERY, lengthof(types), types, values, NULL, false, 0) !=
 		SPI_OK_SELECT || SPI_processed != 1)

@@ -160,6 +160,38 @@ for my $table (qw(resources states))
 	$cluster->wait_all_writable;
 }
 
+# DROP EXTENSION has locked the Raft tables and waits for a view, while other members call.
+{
+	my $holder = $follower->background_psql('postgres', on_error_stop => 0);
+	my $dropper = $follower->background_psql('postgres', on_error_stop => 0);
+	my $caller = $follower->background_psql('postgres', on_error_stop => 0);
+	my $cluster_id = $cluster->status($follower, 'cluster_id');
+	my $start_waiting = sub {
+		my ($session, $statement) = @_;
+		my $pid = $session->query('SELECT pg_backend_pid()');
+		my $awaited;
+
+		$session->query_until(qr/started/, "\\echo started\n$statement;\n");
+		StoreCluster::poll('a lock to be awaited', sub {
+			$awaited = $follower->safe_psql('postgres',
+				"SELECT locktype FROM pg_locks WHERE pid = $pid AND NOT granted") });
+		return $awaited;
+	};
+
+	$follower->append_conf('postgresql.conf', "store.max_apply_delay = '10min'\n");
+	$follower->reload;
+	$holder->query_safe("BEGIN; SET deadlock_timeout = '3s'; TABLE store.member_config");
+	$dropper->query_safe("BEGIN; SET deadlock_timeout = '3s'");
+	$start_waiting->($dropper, 'DROP EXTENSION store');
+	is( $start_waiting->($caller, "SELECT store_internal.raft_meet('$cluster_id', '', '', '', 0)"),
+		'object', 'a comparison of logs locks the extension before any table');
+	is($holder->query("TABLE store.raft_state;\n\\echo :SQLSTATE"),
+		'40P01', 'the reader loses a deadlock with DROP EXTENSION');
+	is($dropper->query('SELECT 1; ROLLBACK'), '1', 'which then succeeds');
+	$_->quit for $holder, $dropper, $caller;
+	$cluster->wait_all_writable;
+}
+
 $cluster->is_same_everywhere('all have the same objects');
 is( $other->safe_psql('postgres', q{
 		SELECT count(*) FROM store.resources
