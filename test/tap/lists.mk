@@ -14,11 +14,23 @@ TAP_LONG = $(patsubst %,test/tap/%.pl,060_copy 093_torture 070_amnesia 033_soak)
 tap-long:
 	$(MAKE) tap PROVE_TESTS='$(TAP_LONG)'
 
-# Nor do these, but the release check runs them on every server version.
-TAP_EXTRA = $(patsubst %,test/tap/%.pl,071_amnesia_peers 020_history 074_damaged_log \
-	051_membership_refusals 136_etcd_locks 007_lifecycle 090_rolling 022_retention \
-	030_determinism 031_txn_ttl 084_shape 087_lost_rows 072_twins 017_held_up 081_tools \
-	089_user_indexes 073_recovery 112_coexistence)
+# Nor do these, but the release check runs them on every server version.  scripts/check keeps
+# the tests of compatibility and access, and at least one of each feature.
+TAP_EXTRA = $(patsubst %,test/tap/%.pl, \
+	007_lifecycle 009_replay 013_full_disk 017_held_up 018_name_server 019_disk_space \
+	020_history 021_paging 022_retention 023_depth 030_determinism 031_txn_ttl 043_listen \
+	044_stalled 050_membership 051_membership_refusals 052_membership_trouble 071_amnesia_peers \
+	072_twins 073_recovery 074_damaged_log 081_tools 084_shape 087_lost_rows 089_user_indexes \
+	090_rolling 094_lost_forward 100_monitoring 112_coexistence 131_etcd_worker 136_etcd_locks \
+	151_operators 181_etcd_serving 184_etcd_snapshot_stream 200_etcd_tokens 211_founding_faults \
+	212_rejoin 213_member_check 220_storectl_cluster 240_key_pages 270_history_retention \
+	290_mirror 310_long_transactions 320_hot_paths 341_storectl_old_members 400_second_founding \
+	401_retirement 410_storectl_status 432_storectl_returning 440_history_survives \
+	442_cutover_resumes 450_restore_resumed 451_snapshot_files 460_upgrade_guards \
+	463_outdated_upgrade 464_debian_layout 470_existing_ca 471_ca_rotation 510_watch_failover \
+	522_one_answer 531_api_faults 542_mirror_migration 571_undo_raw 580_flush_worker \
+	584_packed_values 585_all_disks_slow 590_watch_catch_up 592_large_deletion \
+	594_deletion_fallbacks 595_deletion_leases 596_grant_during_edit 601_release_check)
 .PHONY: tap-extra
 tap-extra:
 	$(MAKE) tap PROVE_TESTS='$(TAP_EXTRA)'
