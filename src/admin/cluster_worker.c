@@ -17,6 +17,7 @@
 #include "admin/join.h"
 #include "admin/member_check.h"
 #include "admin/rivals.h"
+#include "cluster/reserved_connections.h"
 #include "cluster/standing.h"
 #include "common/clock.h"
 #include "common/release.h"
@@ -76,6 +77,9 @@ check_cluster(void)
 	long		again_ms;
 
 	worker_begin("meeting members");
+
+	/* On a full server, a newly granted role cannot connect to make itself known. */
+	reserved_connections_read_roles();
 	again_ms = release_installed() >= RELEASE_0_3 ? rivals_check() : -1;
 	worker_commit();
 	if (standing_published() == STANDING_JOINED)

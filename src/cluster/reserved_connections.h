@@ -22,7 +22,7 @@ extern void reserved_connections_init(void);
 
 /*
  * Read from the catalogs which roles may speak as a member; the raft worker does
- * when it starts, in a transaction.
+ * when it starts and the cluster worker at each check, in a transaction.
  */
 extern void reserved_connections_read_roles(void);
 

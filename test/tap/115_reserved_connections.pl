@@ -56,6 +56,16 @@ for my $node (@nodes)
 		$node->name . ' refuses the last sessions');
 }
 
+# A reload brings the next check forward.
+$_->safe_psql('postgres',
+	q{CREATE ROLE late LOGIN; SELECT store.grant_peer('late'); SELECT pg_reload_conf()})
+  for @nodes;
+StoreCluster::poll('a newly granted peer role to connect', sub {
+	crowd($nodes[2]);
+	return $nodes[2]->psql('postgres', '', extra_params => [ -U => 'late' ]) == 0;
+});
+pass('a peer role that has never connected gets a reserved connection');
+
 # The links go, and others try to take their place before they come back.
 for my $node (@nodes)
 {
