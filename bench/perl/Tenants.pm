@@ -163,11 +163,12 @@ sub rehearse
 	{
 		my $start = time;
 
-		note(gmtime($start) . ": $title");
+		$figures{timeline} .= localtime($start) . ": $title\n";
 		$step->();
 		report('%-6s%-36s%6.1f s', $system->{name}, $title, time - $start);
 	}
 	$figures{disturbed} = interrupt($probe);
+	$figures{timeline} .= $probe->{err};
 	interrupt($idle);
 	$figures{leaders} = grep { keeps_leading($_) } @planes;
 	for my $plane (@planes)
@@ -220,6 +221,7 @@ sub drill
 	cmp_ok($disturbed->{$_}, '<=', $FACTOR * $quiet->{$_},
 		"$_ stays within $FACTOR times the quiet value")
 	  for qw(write_p99 event_p99);
+	diag($figures{store}{timeline}) if !Test::More->builder->is_passing;
 	return;
 }
 
