@@ -55,11 +55,15 @@ sub evict
 	my (%wrong) = @_;
 	my $cluster = sql($wrong{cluster} // $one, 'SELECT cluster_id FROM store.status');
 	my $instance = sql($wrong{caller} // $two, 'SELECT instance FROM store_internal.raft_probe()');
+	my $name = $wrong{name} // 'two';
 	my $conninfo = $wrong{conninfo}
 	  // sql($one, q{SELECT conninfo FROM store.members WHERE name = 'two'});
 
-	return "SELECT store_internal.raft_evict('$cluster', 'two', '$conninfo', '$instance')";
+	return "SELECT store_internal.raft_evict('$cluster', '$name', '$conninfo', '$instance')";
 }
+
+# The leader refuses every eviction until its status shows the join as committed.
+StoreCluster::poll('a settled membership', sub { outcome($one, evict(name => 'absent')) eq '' });
 
 refused('only a peer probes', qr/\A42501/x, $one, 'SELECT store_internal.raft_probe()', 'stranger');
 refused('only a peer evicts', qr/\A42501/x, $one, evict(), 'stranger');
