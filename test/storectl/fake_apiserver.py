@@ -30,6 +30,8 @@ class Handler(BaseHTTPRequestHandler):
     def reply(self, status, body):
         data = json.dumps(body).encode()
         self.send_response(status)
+        if status == 307:
+            self.send_header("Location", "/apis")
         self.send_header("Content-Length", str(len(data)))
         self.end_headers()
         self.wfile.write(data)
@@ -58,9 +60,11 @@ class Handler(BaseHTTPRequestHandler):
 class FakeApiServer(ThreadingHTTPServer):
     request_queue_size = 64
 
-    def __init__(self):
+    def __init__(self, tls=None):
         super().__init__(("127.0.0.1", 0), Handler)
-        self.url = f"http://127.0.0.1:{self.server_port}"
+        if tls:
+            self.socket = tls.wrap_socket(self.socket, server_side=True)
+        self.url = f"{'https' if tls else 'http'}://127.0.0.1:{self.server_port}"
         self.changed = threading.Condition()
         self.uid, self.token = str(uuid.uuid4()), None
         self.objects = {plural: {} for plural in KINDS}

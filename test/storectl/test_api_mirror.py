@@ -28,7 +28,11 @@ from storectl.mirror.target import Target
 SEED = int(os.environ.get("STORE_SEED", "1"))
 ROUNDS = int(os.environ.get("MIRROR_ROUNDS", "12"))
 TIMEOUT = int(os.environ.get("PG_TEST_TIMEOUT_DEFAULT", "180"))
-ANNOTATION = "kubectl.kubernetes.io/last-applied-configuration"
+ANNOTATIONS = (
+    "kubectl.kubernetes.io/last-applied-configuration",
+    "kapp.k14s.io/original",
+    "openshift.io/token-secret.value",
+)
 NUMBERS = itertools.count()
 
 api_follower.BATCH_SECONDS, api_follower.HEARTBEAT_SECONDS = 0.05, 0.5
@@ -417,7 +421,8 @@ class Guards(MirrorCase):
     def test_secret_values_are_stored_only_on_request(self):
         def write(password):
             data = {"user": "aHVudGVy", "password": password}
-            self.server.write("secrets", "s", {"data": data}, annotations={ANNOTATION: password})
+            annotations = dict.fromkeys(ANNOTATIONS, password)
+            self.server.write("secrets", "s", {"data": data}, annotations=annotations)
             version = str(self.server.revision)
             self.until(lambda: f"'resourceVersion': '{version}'" in str(self.copy("Secret")))
             return self.copy("Secret")["s"]

@@ -3,6 +3,7 @@
 import json
 import os
 import random
+import ssl
 import tempfile
 import unittest
 from argparse import Namespace
@@ -11,12 +12,15 @@ from unittest.mock import patch
 
 from fake_apiserver import FakeApiServer
 
+from storectl import issuing
+from storectl.bundle import Member
 from storectl.errors import CommandError, Exit
 from storectl.kube import streams
 from storectl.kube.client import ApiError, Client
 from storectl.kube.discovery import Resource
 from storectl.mirror.api import prefix_of
 from storectl.mirror.api_kinds import is_wanted
+from storectl.mirror.api_reader import checked_response
 
 SEED = int(os.environ.get("STORE_SEED", "1"))
 ROUNDS = int(os.environ.get("FUZZ_ROUNDS", "500"))
@@ -91,6 +95,11 @@ class Streams(unittest.TestCase):
         with self.assertRaises(CommandError):
             list(streams.events([b'{"type": "ADDED"']))
 
+    def test_invalid_object_is_not_quoted(self):
+        with self.assertRaisesRegex(CommandError, "invalid object") as caught, checked_response():
+            int(TOKEN)
+        self.assertNotIn(TOKEN, str(caught.exception))
+
     def test_memory_is_bounded(self):
         with patch.object(streams, "MAX_OBJECT_BYTES", 1000):
             for parse in streams.events, streams.ListReader:
@@ -150,6 +159,30 @@ class Credentials(unittest.TestCase):
         for status in 403, 503:
             self.server.refusals = {"/disk": status}
             self.assertRaises(ApiError, client.get, "/api/v1/persistentvolumes/disk")
+
+    def test_redirect_is_not_followed(self):
+        client = self.client(self.config({"token": TOKEN}))
+        self.server.refusals = {"/moved": 307}
+        self.assertRaisesRegex(ApiError, "307", client.get, "/moved")
+
+    def test_server_certificate_is_verified(self):
+        for name in "own", "other":
+            issuing.issue(issuing.Request(self.directory / name, [Member.parse("a=127.0.0.1")]))
+        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        tls.load_cert_chain(*(self.directory / f"own/a/server.{end}" for end in ("crt", "key")))
+        self.server = FakeApiServer(tls)
+        self.addCleanup(self.server.shutdown)
+
+        def get(fields):
+            config = self.config({"token": TOKEN})
+            config["clusters"][0]["cluster"] |= {"certificate-authority": "own/ca.crt"} | fields
+            return self.client(config).get("/apis")
+
+        self.assertIn("groups", get({}))
+        with self.assertRaisesRegex(CommandError, "verify failed"):
+            get({"certificate-authority": "other/ca.crt"})
+        with self.assertRaisesRegex(CommandError, "match"):
+            get({"tls-server-name": "other.example"})
 
     def test_plugin_runs_only_for_a_new_token(self):
         status = {"token": "%s", "expirationTimestamp": "2001-01-01T00:00:00Z"}

@@ -6,18 +6,20 @@ import tempfile
 import unittest
 from argparse import Namespace
 from contextlib import suppress
+from datetime import UTC, datetime
 from pathlib import Path
 from unittest.mock import MagicMock, Mock, patch
 from uuid import UUID
 
 import psycopg2
 
-from storectl import issuing, pem, recording, rotation_checks
+from storectl import backup_files, issuing, pem, rebuilding, recording, refounding, rotation_checks
 from storectl import survey as status_survey
 from storectl.bundle import Bundle, Member
-from storectl.commands import member, recover, snapshot, verify
+from storectl.commands import grant, member, recover, snapshot, verify
 from storectl.database import Session
 from storectl.diagnosis import Commands
+from storectl.enrollment import COPIED
 from storectl.errors import CommandError
 from storectl.recovery import plan, survey, writes
 from storectl.recovery.survey import Node, Survey
@@ -234,6 +236,39 @@ class Neighbors(unittest.TestCase):
         self.assertRaisesRegex(CommandError, "takes precedence", check, OLD, NEW)
         self.assertRaisesRegex(CommandError, "takes precedence", check, OTHER, OLD, listed=OLD)
 
+    def test_copy_does_not_resume_beside_its_original(self):
+        change = Mock(current={"node_id": 2}, is_at=lambda _: False, is_healthy=lambda: True)
+        target = Mock(status=lambda: {"node_id": 2, "problem": COPIED})
+        self.enterContext(patch.object(member, "confirm"))
+        with self.assertRaisesRegex(CommandError, "still runs"):
+            member.resume_copy(change, target, Member.parse("b"))
+        target.run_long.assert_not_called()
+        change.is_healthy = lambda: False
+        member.resume_copy(change, target, Member.parse("b"))
+        target.run_long.assert_called_once()
+
+    def test_grants_reach_no_other_cluster(self):
+        def server(name, its):
+            return Mock(cluster_id=lambda: its, status=lambda: {"name": name, "cluster_id": its})
+
+        own = server("a", OLD)
+        own.to_all_members = lambda: ({"a": own, "b": server("b", OTHER)}, [])
+        self.assertEqual(member.own_members(own), ({"a": own}, ["b"]))
+        self.assertEqual(grant.reach_members(own), ({"a": own}, ["b"]))
+
+    def test_nothing_is_discarded_for_a_source_without_quorum(self):
+        source, target = Mock(is_serving=lambda: False), Mock()
+        with self.assertRaisesRegex(CommandError, "not serving"):
+            rebuilding.rebuild(source, target, Namespace(yes=True, timeout=0))
+        self.assertEqual(target.mock_calls, [])
+
+    def test_plan_of_a_restore_has_no_password(self):
+        own = {"name": "a", "is_self": True, "conninfo": "host=a password=hunter2"}
+        founder = Mock(members=lambda: [own], rows=lambda _: [{"extension": 1, "cluster_id": OLD}])
+        with patch.object(refounding, "declared_names"):
+            made = refounding.Refounding.make_plan(Mock(founder=founder), None)
+        self.assertEqual(made.addresses, {"a": "host=a"})
+
     def test_restore_counts_the_objects(self):
         file = Mock(cluster_id=None, counts={"resources": 2, "keys": 3})
         job = Mock(is_finished=False)
@@ -266,6 +301,34 @@ class Neighbors(unittest.TestCase):
         self.assertEqual(found.members["b"]["options"], {"host": "b"})
 
 
+class Backups(unittest.TestCase):
+    def setUp(self):
+        self.path = Path(self.enterContext(tempfile.TemporaryDirectory()))
+
+    def file(self, cluster, *, is_empty=False):
+        """It was saved after OLD was founded, and before OTHER."""
+        time = datetime.fromtimestamp(2, UTC)
+        return Mock(prefix=b"", cluster_id=cluster, saved_at=time, revision=1, is_empty=is_empty)
+
+    def test_file_without_cluster_id_is_kept_in_case_of_doubt(self):
+        check, old = backup_files.check_supersedes, self.file(None)
+        check(self.file(OLD), old)
+        self.assertRaisesRegex(CommandError, "older than", check, self.file(OTHER), old)
+        self.assertRaisesRegex(CommandError, "has data", check, self.file(OLD, is_empty=True), old)
+
+    def test_metrics_replace_no_other_file(self):
+        notes = self.path / "notes"
+        notes.write_text("text")
+        with self.assertRaisesRegex(CommandError, "not a metrics file"):
+            backup_files.write_metrics(notes, self.file(OLD))
+        self.assertEqual(notes.read_text(), "text")
+
+    def test_part_of_a_running_backup_is_kept(self):
+        with patch.object(backup_files, "SnapshotFile"), backup_files.received(self.path, [b"a"]):
+            backup_files.delete_abandoned_parts(self.path)
+            self.assertEqual([part.read_bytes() for part in self.path.iterdir()], [b"a"])
+
+
 class Directory(unittest.TestCase):
     def setUp(self):
         self.path = Path(self.enterContext(tempfile.TemporaryDirectory()))
@@ -291,6 +354,24 @@ class Directory(unittest.TestCase):
         rotation.enter("reissue")
         rotation.write()
         self.assertEqual([path.name for path in rotation.retire().iterdir()], ["old.crt"])
+
+    def test_keys_of_a_rotation_are_private(self):
+        rotation = Rotation(self.path, 365)
+        rotation.begin(None)
+        rotation.enter("reissue")
+        modes = {path.stem: path.stat().st_mode & 0o777 for path in rotation.state.glob("*.key")}
+        self.assertEqual(modes, {"old": 0o600, "new": 0o600, "admin": 0o600})
+
+    def test_rotation_waits_until_the_old_ca_is_refused(self):
+        rotation = Rotation(self.path, 365)
+        rotation.begin(None)
+        rotation.enter("reissue")
+        rotation.enter("drop")
+        checks, obstacle = Mock(rotation=rotation), rotation_checks.Survey.connection_obstacle
+        checks.refusals.side_effect = [{"PostgreSQL": None}, {"PostgreSQL": "unknown ca"}]
+        self.assertIsNone(obstacle(checks, None))
+        checks.refusals.side_effect = [{"PostgreSQL": None}] * 2
+        self.assertIn("still accepts", str(obstacle(checks, None)))
 
     def test_rotation_overwrites_no_shared_ca(self):
         shared = Path(self.enterContext(tempfile.TemporaryDirectory()), "shared")

@@ -323,6 +323,10 @@ PYTHON
 is(sql(q{SET ROLE blue; SELECT etcd('Deletion/AwaitDeletion',
 	ARRAY[pb(1, '/blue/') || pb(2, '/blue0'), pb(1, '/large/') || pb(2, '/large0')])}), 1,
 	"a tenant cannot ask whether a neighbor's keys are being deleted");
+my $outcomes = sprintf q{SELECT sum(etcd('Endpoint/Outcome', ARRAY[pb(1, i)]))
+	FROM generate_series(1, %d) AS i}, sql('SELECT store.barrier()');
+cmp_ok(sql($outcomes), '>', 0, 'the outcome of a large deletion is kept');
+is(sql("SET ROLE blue; $outcomes"), 0, 'and a tenant cannot read it');
 
 sql('DROP EXTENSION store CASCADE');
 sql('CREATE EXTENSION store');
