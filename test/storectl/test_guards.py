@@ -8,7 +8,7 @@ from contextlib import nullcontext
 from pathlib import Path
 from unittest.mock import MagicMock, Mock, call, patch
 
-from storectl import configuration, server, supervisor
+from storectl import configuration, major_upgrade, server, supervisor
 from storectl.commands import snapshot
 from storectl.database import Session
 from storectl.enrollment import Enrollment
@@ -201,6 +201,34 @@ class Guards(unittest.TestCase):
         bundle = Mock(cluster_id=None)
         with self.assertRaisesRegex(CommandError, "another store"):
             Enrollment.check_same_cluster(Mock(session=own, donor=donor, bundle=bundle))
+
+
+class MajorUpgrade(unittest.TestCase):
+    """The files of a pg_upgrade --retain of member "a", in the order of their writing."""
+
+    def setUp(self):
+        self.top = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.log = self.top / "new/pg_upgrade_output.d/1/log/pg_upgrade_internal.log"
+        names = "old/global/pg_control new/PG_VERSION old/postmaster.opts new/base/5/PG_VERSION"
+        for time, path in enumerate([*(self.top / name for name in names.split()), self.log]):
+            path.parent.mkdir(parents=True, exist_ok=True)
+            path.touch()
+            os.utime(path, (time, time))
+        self.log.write_text("Upgrade Complete\n")
+        found = {"debian_clusters": list, "is_upgrade_source": lambda _: True}
+        self.enterContext(patch.multiple(major_upgrade, **found))
+        self.enterContext(patch.object(configuration, "member_name", return_value="a"))
+        self.assertIsNotNone(self.find("a"))
+
+    def find(self, name):
+        return major_upgrade.find_old_server(Mock(data=self.top / "new"), name, self.top / "old")
+
+    def test_failed_upgrade_does_not_take_over(self):
+        self.log.write_text("Failure, exiting\n")
+        self.assertRaisesRegex(CommandError, "not a complete", self.find, "a")
+
+    def test_server_of_another_member_is_not_disabled(self):
+        self.assertRaisesRegex(CommandError, "does not belong", self.find, "b")
 
 
 class TenantRestore(unittest.TestCase):

@@ -209,6 +209,23 @@ class Waiting(unittest.TestCase):
         ):
             self.assertRaisesRegex(CommandError, "not confirmed", recover.recover, options, {})
 
+    def test_confirmation_covers_no_other_source(self):
+        """A member overtakes the chosen one while the prompt is open."""
+        surveys = [Survey([node("a", [1, 2]), node("b", t)], {}, {}) for t in ([1], [1, 2, 3])]
+        options, stop = Namespace(source=None, dry_run=False, yes=False), Mock()
+        with (
+            patch.object(survey, "take", side_effect=surveys),
+            patch.multiple(recover, stop=stop, confirm=Mock(), show=Mock(), progress=Mock()),
+        ):
+            self.assertRaisesRegex(CommandError, "changed meanwhile", recover.recover, options, {})
+        stop.assert_not_called()
+
+    def test_serving_member_of_an_old_version_is_not_discarded(self):
+        old = node("b", [1], serves=True)
+        old.session.value.return_value = None  # it lacks store.detach()
+        chosen = make(node("a", [1], NEW, serves=True), old, source="a")
+        self.assertRaisesRegex(CommandError, "cannot be stopped", recover.stop, chosen)
+
     def test_abandoning_is_confirmed(self):
         """Nothing is founded or rebuilt."""
         found = Survey([node("b", [1], serves=True)], {}, {}, {NEW})
