@@ -4,12 +4,13 @@ Seeds are fixed, so that a retry repeats the choices of the attempt that failed.
 """
 
 from glob import glob
+from zlib import crc32
 
 from counting import count_prove, count_tap
 from running import Part, output_of
 
 CLUSTER_PARTS = 3
-MUTANTS_PER_PART = 100
+MUTANT_PARTS = 16
 
 # pg_repack is packaged only for the distribution's version, which "assert" is built from.
 REPACK_TEST = "test/tap/083_repack.pl"
@@ -41,13 +42,15 @@ def server(name: str) -> list[Part]:
 
 
 def mutants() -> list[Part]:
-    """Those of one test stay together, because each part first runs its tests without a mutant."""
-    rows = [line.split("\t") for line in output_of("test/mutants/mutate.pl", "list").splitlines()]
-    names = [row[0] for row in sorted(rows, key=lambda row: row[1])]
-    shares = (names[n : n + MUTANTS_PER_PART] for n in range(0, len(names), MUTANTS_PER_PART))
+    """The test determines the part, so a new mutant leaves the other parts' results valid."""
+    shares: list[list[str]] = [[] for _ in range(MUTANT_PARTS)]
+    for line in output_of("test/mutants/mutate.pl", "list").splitlines():
+        name, test, _ = line.split("\t")
+        shares[crc32(test.encode()) % MUTANT_PARTS].append(name)
     return [
         Part(f"KEEP=1 scripts/mutants {' '.join(share)}", min_tests=len(share), limit_minutes=240)
         for share in shares
+        if share
     ]
 
 
