@@ -8,7 +8,7 @@ use PostgreSQL::Test::Utils;
 use StoreCluster;
 use Test::More;
 
-my $cluster = StoreCluster->new;
+my $cluster = StoreCluster->new(conf => 'wal_writer_delay = 10s');
 my @nodes = $cluster->nodes;
 my @everything;
 my $highest = 0;
@@ -43,6 +43,23 @@ for my $round (1 .. 3)
 		'', "round $round: " . $_->name . ' has all ' . @everything . ' acknowledged writes')
 	  for @nodes;
 	$cluster->is_same_everywhere("round $round: all have the same objects");
+}
+
+# Under load, later writes push earlier ones out of the WAL buffers.  The last write of an idle
+# cluster survives only if it was flushed.  The first few have full-page images, which fill pages.
+for my $node (@nodes)
+{
+	my $name = 'last-on-' . $node->name;
+	my $put = 'SELECT resource_version FROM store.put(%s)';
+	my @versions =
+	  map { $node->safe_psql('postgres', sprintf $put, StoreCluster::configmap($name, $_)) } 1 .. 3;
+
+	$cluster->kill9(@nodes);
+	$cluster->restart_killed($_) for @nodes;
+	$cluster->wait_all_writable;
+	is( $node->safe_psql('postgres',
+			"SELECT resource_version FROM store.resources WHERE name = '$name'"),
+		$versions[-1], 'the last write survives: ' . $node->name);
 }
 
 # The history has no hole that a write fell into, and no version twice.

@@ -135,6 +135,8 @@ for my $statement ('LOCK TABLE store.resources', 'DROP INDEX store.by_reason')
 
 # A worker waits for one table, and DROP EXTENSION for that worker: it must have locked none
 # that the worker wants next.
+$follower->append_conf('postgresql.conf', "store.max_apply_delay = '10min'\n");
+$follower->reload;
 for my $table (qw(resources states))
 {
 	my $waits = 'SELECT EXISTS (SELECT FROM pg_stat_activity'
@@ -153,6 +155,9 @@ for my $table (qw(resources states))
 	StoreCluster::poll('DROP EXTENSION to wait', sub {
 		$dropper->pump_nb;
 		$follower->safe_psql('postgres', sprintf($waits, "query LIKE '%DROP EXT%'")) eq 't' });
+	is($follower->safe_psql('postgres',
+		sprintf($waits, "query LIKE '%DROP EXT%' AND wait_event = 'object'")),
+		't', "DROP EXTENSION waits for the worker before it locks a table: $table");
 	$holder->query_safe('ROLLBACK');
 	$holder->quit;
 	$dropper->finish;
@@ -178,8 +183,6 @@ for my $table (qw(resources states))
 		return $awaited;
 	};
 
-	$follower->append_conf('postgresql.conf', "store.max_apply_delay = '10min'\n");
-	$follower->reload;
 	$holder->query_safe("BEGIN; SET deadlock_timeout = '3s'; TABLE store.member_config");
 	$dropper->query_safe("BEGIN; SET deadlock_timeout = '3s'");
 	$start_waiting->($dropper, 'DROP EXTENSION store');
