@@ -304,6 +304,22 @@ class Guards(MirrorCase):
         self.server.later_pages_fail = False
         self.recover()
 
+    def test_list_without_a_version_deletes_nothing(self):
+        def list_without_version(plural, *arguments):
+            if plural == "widgets":
+                return {"items": [], "metadata": {"resourceVersion": ""}}
+            return FakeApiServer.list(self.server, plural, *arguments)
+
+        self.start()
+        self.check_equal()
+        with patch.object(self.server, "list", list_without_version):
+            self.server.write("events", "noise", {})
+            self.server.compacted = self.server.revision
+            self.server.end_watches({})
+            self.until(lambda: "has no resourceVersion" in self.log.getvalue() or self.deletions())
+            self.assertEqual(self.deletions(), 0)
+        self.recover()
+
     def test_kind_that_was_never_available_is_skipped(self):
         self.server.refusals = {"/secrets": 403, GROUP: 503}
         self.start()
@@ -386,6 +402,16 @@ class Guards(MirrorCase):
         self.point_at(FakeApiServer())
         self.start()
         self.fails("different cluster")
+
+    def test_forbidden_kube_system_pauses_a_mirror_that_knew_it(self):
+        self.start()
+        self.check_equal()
+        self.server.end_watches({"kube-system": 403})
+        self.server.write("widgets", "unconfirmed", {})
+        self.until(lambda: "cannot recognize the cluster" in self.log.getvalue())
+        self.until(lambda: self.state() != "following")
+        self.assertNotIn("unconfirmed", self.copy("Widget"))
+        self.recover()
 
     def test_leaving_out_a_copied_kind_needs_relist(self):
         self.start()

@@ -101,11 +101,12 @@ is_refused($three, qr/needs version 2 of the protocol, and the cluster uses vers
 	'one of three upgraded');
 is_refused($three, qr/Not upgraded yet: .*"node[12]"/, 'one of three upgraded');
 $one->safe_psql('postgres', q{SELECT store.transfer_leadership('node3')});
-works('an upgraded leader');
 $three->poll_query_until('postgres',
 	qq{SELECT string_agg(protocol::text, ' ' ORDER BY name) = '1 1 $newest' FROM store.members})
   or die 'the leader does not know who understands what';
 pass('the leader shows who is not upgraded yet');
+is(protocols(), '1 1 1', 'an upgraded leader stays with the older version');
+works('an upgraded leader');
 
 # Another member of the older release may still join, and counts.
 my $four = StoreCluster->server('node4', steady => 1, install_path => $older);

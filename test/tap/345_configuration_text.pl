@@ -51,6 +51,7 @@ like(start(STORE_NAME => "a'\nfsync = 'off"), qr/^2 .*must be a host name/, 'an 
 like(start(POSTGRES_PASSWORD => "a\nb"), qr/^2 .*single line/, 'an invalid password');
 like(start(STORE_JOIN => "b'); --"), qr/^0 /, 'the container starts');
 is(slurp_file("$directory/initdb"), "-n\n", 'a password is no option');
+is((stat "$directory/password")[2] & oct('777'), oct('600'), 'the password file is private');
 StoreCluster::poll('the join',
 	sub { -e "$directory/psql" && slurp_file("$directory/psql") =~ /store\.join/ });
 like(slurp_file("$directory/psql"),

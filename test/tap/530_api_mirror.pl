@@ -172,6 +172,14 @@ is( sql(q{SELECT string_agg(object #>> '{data,i}', ' ' ORDER BY resource_version
 		FROM store.object_events WHERE (origin, name) = ('/prod', 'counter')}),
 	"@{[ 0 .. 20 ]}", 'every version is in the history, once');
 
+my @allowed = grep {
+	my @request = (split(' '), '--as=system:serviceaccount:store-mirror:store-mirror');
+
+	($kubernetes->try_kubectl(qw(auth can-i), @request))[1] !~ /^no\b/;
+} ('list pods', 'get nodes --subresource=proxy', 'get pods --subresource=exec',
+	'create pods', 'patch deployments', 'delete namespaces');
+is("@allowed", 'list pods', 'the roles grant no write and no access to containers');
+
 # On a slow machine, a delay turns the gap of the newly permitted Secrets into a "relist".
 unlike(slurp_file($log), qr/relisting/, 'without a relist');
 
