@@ -126,6 +126,13 @@ mkdir $folder or die "mkdir: $!";
 my %locale = (
 	C => ['C'],
 	Turkish => [ 'C.UTF-8', '--locale-provider', 'icu', '--icu-locale', 'tr-TR' ]);
+unless ($one->safe_psql('postgres', q{SELECT count(*) FROM pg_collation WHERE collname = 'tr-x-icu'}))
+{
+	# This server was built without ICU.
+	$ENV{LOCPATH} = PostgreSQL::Test::Utils::tempdir;
+	system_or_bail(qw(localedef -i tr_TR -f UTF-8), "$ENV{LOCPATH}/tr_TR.UTF-8");
+	$locale{Turkish} = ['tr_TR.UTF-8'];
+}
 my %way = (sockets => "listen_addresses = ''\nunix_socket_directories = '$folder, %s'\n");
 $way{IPv6} = "listen_addresses = '::1'\n" if has_ipv6();
 for my $way (sort keys %way)
@@ -144,6 +151,7 @@ for my $way (sort keys %way)
 		$node->safe_psql('postgres', 'CREATE EXTENSION store');
 		push @nodes, $node;
 	}
+	is($nodes[1]->safe_psql('postgres', q{SELECT lower('I') = 'i'}), 'f', "$way: it is Turkish");
 	my $host = $nodes[0]->safe_psql('postgres', 'SELECT conninfo FROM store.members');
 	like($host, $way eq 'IPv6' ? qr/host=::1 / : qr{host='/}, "$way: the address is $host");
 	$nodes[1]->safe_psql('postgres',

@@ -34,7 +34,7 @@ pump_until($join, $timer, \$notices, qr/receiving \s a \s Raft \s snapshot/x)
   or die "no snapshot\n";
 $blocker->query_safe('BEGIN; LOCK TABLE store.raft_applied_0, store.raft_applied_1 IN SHARE MODE');
 $gate->quit;
-ok(pump_until($join, $timer, \$notices, qr/received \s \d+ \s bytes .* rows/x),
+ok(pump_until($join, $timer, \$notices, qr/received \s \d+ \s (?:bytes|kB) .* rows/x),
 	'progress is reported in bytes');
 $blocker->quit;
 ok($join->finish, 'the node joins');

@@ -40,22 +40,31 @@ SELECT put('/r/pods/shop/a', object('Pod', 'shop', 'a',
 SQL
 $cluster->outrun;
 
-# Too short, and with a header that promises 200 bytes for the 1 that lz4 returns.
+# A receiver without lz4 could not read every packed value, so it must not ask for them.  It
+# catches up although the senders' function stays broken.
+my $methods = q{SELECT enumvals FROM pg_settings WHERE name = 'default_toast_compression'};
+my $method = sql($leader, $methods) =~ /lz4/x ? 'lz4' : 'pglz';
 send_as(q{RETURN '\x00'::bytea});
 $receiver->start;
-ok($receiver->wait_for_log(qr/a \s value \s has \s the \s wrong \s size/x),
-	'a short value is refused');
-$receiver->stop;
-my $offset = -s $receiver->logfile;
-send_as(sprintf q{RETURN '\x%s1061'::bytea}, unpack 'H*', pack 'L', 1 << 30 | 200);
-$receiver->start;
-ok($receiver->wait_for_log(qr/a \s value \s has \s the \s wrong \s size/x, $offset),
-	'and so is one that decompresses to another size');
+if ($method eq 'lz4')
+{
+	my $refusal = qr/a \s value \s has \s the \s wrong \s size/x;
 
-send_as(q{LANGUAGE C IMMUTABLE STRICT AS 'store', 'store_raft_stored'});
+	ok($receiver->wait_for_log($refusal), 'a short value is refused');
+	$receiver->stop;
+
+	# The header promises 200 bytes for the 1 that lz4 returns.
+	my $offset = -s $receiver->logfile;
+	send_as(sprintf q{RETURN '\x%s1061'::bytea}, unpack 'H*', pack 'L', 1 << 30 | 200);
+	$receiver->start;
+	ok($receiver->wait_for_log($refusal, $offset),
+		'and so is one that decompresses to another size');
+	send_as(q{LANGUAGE C IMMUTABLE STRICT AS 'store', 'store_raft_stored'});
+}
+
 $cluster->wait_all_writable;
 is(sql($receiver, $VALUES), sql($leader, $VALUES), 'values and previous values arrive as stored');
-like(sql($receiver, $VALUES), qr/\|lz4\|Pod$/mx, 'and objects are recognized in them');
+like(sql($receiver, $VALUES), qr/\|$method\|Pod$/mx, 'and objects are recognized in them');
 $cluster->is_same_everywhere('all have the same');
 
 done_testing();
