@@ -126,7 +126,7 @@ mkdir $folder or die "mkdir: $!";
 my %locale = (
 	C => ['C'],
 	Turkish => [ 'C.UTF-8', '--locale-provider', 'icu', '--icu-locale', 'tr-TR' ]);
-unless ($one->safe_psql('postgres', q{SELECT count(*) FROM pg_collation WHERE collname = 'tr-x-icu'}))
+unless ($one->safe_psql('postgres', q{SELECT 1 FROM pg_collation WHERE collname = 'tr-x-icu'}))
 {
 	# This server was built without ICU.
 	$ENV{LOCPATH} = PostgreSQL::Test::Utils::tempdir;
