@@ -43,15 +43,20 @@ sub start_wiped
 }
 
 # What a member of a cluster with a leader says when it finds another one at a member's address.
+# A node ignores it while its member check holds bootstrap_lock(), so it is then repeated.
 sub claim
 {
 	my ($node) = @_;
-
-	$node->safe_psql('postgres', <<'SQL');
+	my $holders = q{SELECT count(*) FROM pg_locks
+		WHERE (classid, objid) = ('pg_extension'::regclass, 0)};
+	my $query = <<"SQL";
 SET ROLE peer;
+$holders;
 SELECT FROM store_internal.raft_meet(gen_random_uuid(), 'x', 'host=127.0.0.1 port=1', 'y', 0);
+$holders;
 SQL
-	return;
+
+	return StoreCluster::poll('a claim', sub { $node->safe_psql('postgres', $query) !~ /[1-9]/ });
 }
 
 # The ID of the same cluster, had it been founded an hour earlier.  See protocol/cluster_id.h.
