@@ -80,6 +80,17 @@ sub flush
 	return;
 }
 
+# Returns the PID.  After SIGCONT, the worker reads the events since as one batch.
+sub pause_notify_worker
+{
+	my $worker = StoreCluster::poll('the notify worker to sleep', sub {
+		return sql(q{SELECT pid FROM pg_stat_activity
+			WHERE backend_type ~ 'store notify' AND wait_event_type = 'Extension'});
+	}) // croak 'no notify worker';
+	kill 'STOP', $worker;
+	return $worker;
+}
+
 # Return the payloads that a session received, each with its channel.
 sub heard
 {
@@ -127,8 +138,12 @@ sub check_plain_channels
 		'a role that reads some API servers is told what it misses');
 	put('first', [ '', 'Boat', 'shop', 'sql' ]);
 	put('hidden', [ '', 'Boat', 'shop', '/registry' ]);
+
+	# The worker reads past the forged event only for the sake of a later one.
+	my $worker = pause_notify_worker();
 	put('forged', [ '', 'Boat', 'shop', 'sql' ], 'sql/things/shop/forged');
 	put('second', [ '', 'Boat', 'shop', 'sql' ]);
+	kill 'CONT', $worker;
 	flush();
 
 	my @heard = heard($app);
@@ -308,11 +323,7 @@ sub check_odd_objects
 		'neither a kind with a dot nor a Secret that replaces a Pod reaches readers of Pods');
 
 	# A delayed notify worker finds the new value in the key's next event.
-	my $worker = StoreCluster::poll('the notify worker to sleep', sub {
-		return sql(q{SELECT pid FROM pg_stat_activity
-			WHERE backend_type ~ 'store notify' AND wait_event_type = 'Extension'});
-	}) // croak 'no notify worker';
-	kill 'STOP', $worker;
+	my $worker = pause_notify_worker();
 	put('late', [ '', $_, 'shop', '/registry' ], '/registry/pods/shop/late')
 	  for 'Pod', 'Secret', 'Secret';
 	kill 'CONT', $worker;
