@@ -103,7 +103,8 @@ my $oid = sql(q{SELECT 'store.keys'::regclass::oid});
 stay_open('elsewhere', "DO 'BEGIN PERFORM currval($oid); EXCEPTION WHEN others THEN END'",
 	'template1');
 my $before = open_transactions();
-like(error_of(q{SET lock_timeout = 200; SELECT store.revoke_read('viewer')}),
+like(error_of(qq{SET statement_timeout = '${PostgreSQL::Test::Utils::timeout_default}s';
+	SET lock_timeout = 200; SELECT store.revoke_read('viewer')}),
 	qr/lock \s timeout/x, 'a revocation observes lock_timeout');
 like(error_of(q{GRANT EXECUTE ON FUNCTION store_internal.end_blocker TO viewer;
 	GRANT USAGE ON SCHEMA store_internal TO viewer; SET ROLE viewer;
