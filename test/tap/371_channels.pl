@@ -156,6 +156,15 @@ sub check_plain_channels
 	is_deeply(heard_names($both), [ 'store.Boat/key first', 'store.Boat/key second' ],
 		'the suffix works too');
 
+	# A channel's first payload takes "previous" from the history.
+	my $late = session('late', 'grant_admin(%)');
+	try_listen($late, 'store.Ferry');
+	put('ferry', [ '', 'Ferry', 'shop', 'sql' ], $_) for 'sql/things/shop/ferry', undef;
+	flush();
+	is_deeply([ map { $_->{previous} } heard($late) ], [0],
+		'a key with the prefix "sql" leaves no gap for a role that hears all origins');
+	$late->hang_up;
+
 	$app->query('BEGIN; UNLISTEN "store.Boat"; ROLLBACK');
 	$both->query('UNLISTEN "store.Boat/key"');
 	sql(q{SELECT store.grant_read('app', kind => 'Boat', origin => NULL)});
