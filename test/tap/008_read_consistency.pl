@@ -145,6 +145,17 @@ kill 'CONT', $raft_worker;
 $locker->query_safe('COMMIT');
 is($waiting[2]->query_until(qr/\w\n/, ''), "newer\n", 'who sees that');
 
+# A leader that hears no follower cannot know that it still leads.
+my @silenced = map {
+	$_->safe_psql('postgres',
+		q{SELECT pid FROM pg_stat_activity WHERE backend_type = 'store raft worker'})
+} $follower, $other;
+kill 'STOP', @silenced;
+($state) = StoreCluster::sqlstate($leader, "SET store.request_timeout = '500ms';\n$READ;");
+kill 'CONT', @silenced;
+is($state, 'RS503', 'a leader does not read without a quorum');
+is($leader->safe_psql('postgres', $READ), 'newer', 'and reads again when it has one');
+
 $_->quit for @waiting, $locker, values %sessions;
 $cluster->is_same_everywhere('all have the same objects');
 
