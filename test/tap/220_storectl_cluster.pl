@@ -264,4 +264,23 @@ is( join(' ', map { "$_->{name}:$_->{cluster_id}" } @{ healthy(qw(a b c)) }),
 is(succeeds([ @grant, '--revoke' ], 'revoke'), "revoked on a, b, c\n", 'revoke reaches all');
 like(etcd('c', 'kube', qw(get /app/k)), qr/permission denied/, 'also a grant that was copied');
 
+# Member a has missed that revocation.
+my $drift = qr/copied from "[ab]", but differ on "[abc]" for: kube\n/;
+unlike((storectl(@admin, qw(member replace c)))[2], qr/warning/, 'equal grants cause no warning');
+sql('a', q{SELECT store.grant_keys('kube', 'write', '/app/')});
+sql('a', q{SELECT store.transfer_leadership('a')});
+fails([ @admin, qw(member replace c) ], 5, $drift, 'replace warns of drift before it asks');
+fails([ @admin, qw(member add), "c=$address{d}" ], 0, $drift, 'so does add');
+sql('c', 'DROP OWNED BY kube');
+sql('c', 'SELECT store.detach(cluster_id) FROM store.status');
+fails([ @admin, qw(recover --from a --dry-run) ], 0, $drift, 'and recover');
+crash('c');
+rmtree($data{c});
+fails(init('c', '--timeout', 0), '[03]', $drift, 'and init');
+StoreCluster::poll('the repeated revocation', sub {
+	sql('c', 'SELECT store.barrier()') =~ /^\d+$/ && (storectl(@grant, '--revoke'))[0] == 0;
+});
+succeeds(init('c'), 'after which the member is ready');
+like(etcd('c', 'kube', qw(get /app/k)), qr/permission denied/, 'without the grant');
+
 done_testing();

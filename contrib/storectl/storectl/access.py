@@ -5,11 +5,13 @@ Statements for role settings are built here, because a member at 0.2 returns uns
 
 import re
 from argparse import Namespace
+from collections.abc import Iterable
 from dataclasses import dataclass
 
+import psycopg2
 from psycopg2.sql import SQL, Literal
 
-from storectl.database import Row, Session
+from storectl.database import Row, Session, describe
 from storectl.errors import CommandError
 from storectl.output import confirm, warn
 from storectl.portability import Dialect
@@ -54,6 +56,8 @@ EXTENSION_OBJECTS = """
     WHERE (refclassid, refobjid, deptype, extname) = (e.tableoid, e.oid, 'e', 'store')
     UNION SELECT 'store'
 """
+# Unlike an export, this is the same in all versions of PostgreSQL.
+CLIENT_GRANTS = "SELECT name, value FROM store.member_config WHERE kind IN ('grant', 'key grant')"
 GRANTED_OBJECT = re.compile(r"^GRANT \w+ ON \w+ (.*?) TO .*", re.S)
 
 
@@ -96,6 +100,26 @@ def check_role_clashes(target: Session, wanted: list[Row], options: Namespace) -
     query = "SELECT string_agg(rolname, ', ') FROM pg_roles WHERE rolname = ANY (%s)"
     if clashes := target.value(query, list(names)):
         confirm(options, f"These existing roles get the cluster's passwords and grants: {clashes}.")
+
+
+def warn_of_drift(source: Session, others: Iterable[Session]) -> None:
+    """Only the operator knows which member is right, and a repair must not wait for that."""
+
+    def grants(session: Session) -> set[tuple[str, str]]:
+        return {(row["name"], row["value"]) for row in session.rows(CLIENT_GRANTS)}
+
+    for other in others:
+        try:
+            if other.cluster_id() and (differing := grants(source) ^ grants(other)):
+                roles = ", ".join(sorted({name for name, _ in differing}))
+                warn(
+                    f'grants are copied from "{source.status()["name"]}", but differ on'
+                    f' "{other.status()["name"]}" for: {roles}\n'
+                    "Repeat the grant or revocation that a member missed. Until then, revoked"
+                    " access can return, and a new member may not become ready."
+                )
+        except psycopg2.Error as error:
+            warn(f"could not compare the members' grants: {describe(error)}")
 
 
 def keep_newer_features(

@@ -58,6 +58,7 @@ class Enrollment:
         self.options = options
         self.needs_access = not session.has_extension() or self.settled_state() == "unjoined"
         self.donor: Session | None = None  # a voter of the cluster, preferably its leader
+        self.voters: list[Session] = []
         self.absent: dict[str, str] = {}  # why each of these members does not respond
 
     def settled_state(self) -> str:
@@ -88,6 +89,7 @@ class Enrollment:
             if status["state"] in VOTER_STATES:
                 rank = (self.bundle.accepts(status["cluster_id"]), status["state"] == "leader")
                 voters.append((rank, peer))
+        self.voters = [peer for _, peer in voters]
         if voters:
             self.donor = max(voters, key=lambda voter: voter[0])[1]
         if not self.absent and states <= {"unjoined"}:
@@ -100,6 +102,7 @@ class Enrollment:
         if self.needs_access and self.donor:
             progress("copying roles and grants from the cluster")
             wanted = access.export(self.donor)
+            access.warn_of_drift(self.donor, self.voters)
             foreign = [row for row in wanted.rows if row["name"] not in ROLES]
             access.check_role_clashes(session, foreign, self.options)
         with session.transaction():

@@ -140,6 +140,11 @@ class Change:
                 f'Run "storectl status", and rebuild "{source}" through a member of that cluster.',
             )
 
+    def compare_grants(self, target: Session | None) -> None:
+        """Without a target, "storectl init" does this later."""
+        if target:
+            access.warn_of_drift(self.session, self.session.to_all_members()[0].values())
+
     def check_roles(self, target: Session | None) -> None:
         """Ask now, so that a refusal leaves everything as it was."""
         if target:
@@ -226,6 +231,7 @@ def add(options: Namespace) -> Exit:
         query = "SELECT EXISTS (TABLE store.resources) OR EXISTS (TABLE store.keys)"
         if len(target.members()) > 1 or target.value(query):
             raise CommandError("cannot join: that server has the data of another cluster", hint)
+    change.compare_grants(target)
     change.check_roles(target)
     change.record(member)
     return change.finish(target, rebuild=False)
@@ -278,6 +284,7 @@ def replace(options: Namespace) -> Exit:
     elif target and target.has_extension() and "forked" in (target.status()["problem"] or ""):
         loss = " Its history has forked: acknowledged writes that only it has will be lost."
     text = f'The data of member "{name}" will be discarded and copied from the others.{loss}'
+    change.compare_grants(target)
     confirm(options, text)
     if loss and options.yes:
         warn(text)

@@ -20,7 +20,7 @@ from datetime import UTC, datetime, timedelta
 
 from psycopg2.sql import SQL, Identifier, Literal
 
-from storectl import arguments, member_list, rebuilding, recording
+from storectl import access, arguments, member_list, rebuilding, recording
 from storectl.bundle import host_and_port
 from storectl.database import NoticePrinter, Row
 from storectl.errors import CommandError, Exit
@@ -262,6 +262,7 @@ def recover(options: Namespace, result: Row) -> Exit:
     chosen = plan.make(found, options.source)
     result["source"] = chosen.source.name
     progress(announced := consequence(chosen))
+    access.warn_of_drift(chosen.source.session, [node.session for node in chosen.rebuilt])
     if options.dry_run:
         return Exit.OK
     # Members can write or return until they are stopped, so compare again after each step.
