@@ -105,16 +105,17 @@ DECLARE
 	gap record;
 	path text := encode(convert_to(origin || '/', 'UTF8'), 'escape');
 BEGIN
-	FOR gap IN SELECT DISTINCT ON (prefix) * FROM store.mirror_gaps
+	FOR gap IN SELECT DISTINCT ON (prefix) *, count(*) OVER (PARTITION BY prefix) AS total
+		FROM store.mirror_gaps
 		WHERE revisions && int8range(least($1, $2), $2, '[]')
 			AND (path IS NULL OR starts_with(path, prefix) OR starts_with(prefix, path)
 				OR starts_with(split_part(path, ':', 1) || '/', prefix))	-- a workspace of kcp
 		ORDER BY prefix, revisions DESC
 	LOOP
 		RAISE WARNING 'history of mirror "%" has a gap', gap.prefix USING
-			DETAIL = format('Changes from %s to %s can be missing or misdated (%s).',
+			DETAIL = format('Changes from %s to %s can be missing or misdated (%s).%s',
 				coalesce(gap.since::text, 'the beginning'), coalesce(gap.until::text, 'now'),
-				gap.reason),
+				gap.reason, ' This is the last of ' || nullif(gap.total, 1) || ' such gaps.'),
 			HINT = 'See store.mirror_gaps.';
 	END LOOP;
 	RETURN true;

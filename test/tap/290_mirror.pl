@@ -190,6 +190,8 @@ like(slurp_file($log), qr/wrote 2 keys and deleted 2/, 'only differences are wri
 is(gaps(), 'initial copy,split transaction,relist', 'gaps are recorded');
 like(warnings_of('oncall', $_), qr{WARNING:  history of mirror "/blue/" has a gap}, "$_ warns")
   for "objects_at('$in_gap')", "changes('$in_gap')";
+like(warnings_of('oncall', "changes('-infinity', origin => '/blue')"),
+	qr/the last of \d+ such gaps/, 'the warning counts the earlier gaps');
 unlike(warnings_of('oncall', 'objects_at(now())'), qr/relist|ERROR/, 'but not after the gap');
 is(warnings_of('oncall', "changes('$in_gap', origin => '/blu')"), '', 'nor for another origin');
 is(warnings_of('tenant', "changes('$in_gap')"), '', 'nor for another tenant');
