@@ -162,7 +162,29 @@ like(answer([ @restore, $own ], 'y', sub { sql(q{SELECT put('/blue/many/1', 'x')
 	qr/1 \s keys \s were \s changed .* Stop/sx, 'a concurrent write is reported');
 succeeds([ @restore, $own, '-y' ], 'the repeated command');
 is(blue(), $original, 'finishes the job');
+fails([ qw(quota set /blue/ --max-size 1GB), @admin ], 0, qr/--max-keys \s '153' .* removed/x,
+	'a limit is not dropped silently');
+fails([ qw(quota remove /blue), @admin ], 1, qr/no \s such \s quota/x, 'a mistyped removal fails');
 succeeds([ qw(quota remove /blue/), @admin ], 'the quota is removed');
+
+# A missing slash
+fails([ qw(quota set blue/), @admin ], 0, qr/no \s key \s has/x, 'a quota that covers nothing');
+fails([ qw(grant wide read-keys --prefix /blue), @admin ], 0, qr/longer \s names/x,
+	'a grant that includes /blue2');
+fails([ qw(grant wide read --origin blue), @admin ], 0, qr{not \s match \s "/blue"}x,
+	'an origin that covers nothing');
+is((storectl(@$_, @admin))[2], '', "no warning for @$_")
+  for [qw(quota set /new/)], [qw(grant wide read-keys --prefix /blue/)],
+  [qw(grant wide read --origin /blue)];
+
+sql(q{SELECT put('/long/' || i, '') FROM generate_series(10, 55) AS i});
+my @long = (qw(--prefix /long/), "$directory/long.snapshot", @admin);
+succeeds([ qw(snapshot save), @long ], 'a tenant with many directories');
+sql(q{SELECT del('/long/' || i) FROM generate_series(10, 54) AS i;
+	SELECT put('/long/55', 'changed'), put('/long/z', 'new')});
+my $long_plan = succeeds([ qw(snapshot restore --dry-run), @long ], 'has a long plan');
+like($long_plan, qr{KEEP \n /long/z \s .* \n /long/55 \s}x, 'which begins with the losses');
+like($long_plan, qr/^ \(7 \s more\) \s+ 7 \s+ 0 \s+ 0 \s+ 0 $/mx, 'and counts the omitted rows');
 
 # Leases
 sub lease_of

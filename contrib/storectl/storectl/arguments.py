@@ -5,6 +5,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from storectl.errors import Exit
+from storectl.output import warn
 
 DRY_RUN = {"none": "", "client": " (dry run)", "server": " (server dry run)"}
 
@@ -27,7 +28,16 @@ def add_common(parser: ArgumentParser, *, connects: bool = True) -> None:
 
 def origin(text: str) -> str:
     """Accept an origin's key prefix too.  API servers and mirrors drop its final slashes."""
+    if text not in ("", "sql") and not text.startswith("/"):
+        warn(f'origin "{text}" does not match "/{text}"')
     return text.rstrip("/")
+
+
+def warn_of_wide_prefix(prefix: bytes) -> None:
+    if not prefix:
+        warn("an empty prefix covers all keys")
+    elif not prefix.endswith(b"/"):
+        warn("a prefix without a final slash also covers tenants with longer names")
 
 
 def add_write_options(parser: ArgumentParser) -> None:

@@ -114,8 +114,8 @@ def call(options: Namespace) -> tuple[str, dict[str, object]]:
     if not options.revoke and end != b"\0" and end <= scope.get("key", b""):
         hint = "--range-end must sort after --key. For all keys from --key on, use --from-key."
         raise CommandError("the key range is empty", hint, Exit.USAGE)
-    if not options.revoke and scope == {"key": b""}:
-        warn("an empty prefix covers all keys")
+    if not options.revoke and scope.keys() == {"key"}:
+        arguments.warn_of_wide_prefix(scope["key"])
     level, _, keys = options.access.partition("-")
     if keys:
         scope["access"] = level

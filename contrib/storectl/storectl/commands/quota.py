@@ -23,6 +23,7 @@ QUOTAS = """
             WHEN is_nearly_full THEN 'nearly full' ELSE 'OK' END AS status
     FROM store.quotas
 """
+ONE_QUOTA = f"{QUOTAS} WHERE decode(prefix, 'escape') = %s"
 
 
 def configure(parser: ArgumentParser) -> None:
@@ -48,15 +49,18 @@ def open_session(options: Namespace) -> Session:
 
 def set_quota(options: Namespace) -> Exit:
     """Count the keys with a prefix, and replace their limits."""
-    if not options.prefix:
-        warn("an empty prefix covers all keys")
-    elif not options.prefix.endswith(b"/"):
-        warn("a prefix without a final slash also covers tenants with longer names")
+    arguments.warn_of_wide_prefix(options.prefix)
     limits = {"max_keys": options.max_keys, "max_size": options.max_size}
     query = "SELECT store.set_quota(%s, %s, %s)"
     session = open_session(options)
+    previous = session.rows(ONE_QUOTA, options.prefix)
     session.rows(query, options.prefix, *limits.values())
-    for row in session.rows(f"{QUOTAS} WHERE decode(prefix, 'escape') = %s", options.prefix):
+    for name, limit in limits.items():
+        if limit is None and previous and previous[0][name] is not None:
+            warn(f"the limit --{name.replace('_', '-')} '{previous[0][name]}' was removed")
+    for row in session.rows(ONE_QUOTA, options.prefix):
+        if not row["keys"] and options.prefix[:1] not in b"/":
+            warn("no key has this prefix; the keys of API servers begin with a slash")
         if row["status"] == "full":
             warn(f"the prefix has {row['keys']} keys of {row['size']}, so the quota is full")
     keys, size = ("unlimited" if limit is None else limit for limit in limits.values())
@@ -74,6 +78,8 @@ def list_quotas(options: Namespace) -> Exit:
 
 def remove_quota(options: Namespace) -> Exit:
     """Stop counting and limiting a prefix.  Its keys stay."""
-    existed = open_session(options).value("SELECT store.remove_quota(%s)", options.prefix)
-    report(options, {"existed": existed}, "removed" if existed else "there is no such quota")
+    if not open_session(options).value("SELECT store.remove_quota(%s)", options.prefix):
+        hint = 'Unless it is already removed, use the prefix that "storectl quota list" shows.'
+        raise CommandError("there is no such quota", hint)
+    report(options, {"removed": True}, "removed")
     return Exit.OK

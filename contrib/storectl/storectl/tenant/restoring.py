@@ -109,15 +109,22 @@ def make_plan(session: Session, file: SnapshotFile, scope: Scope) -> Plan:
 
 
 def describe(plan: Plan, prefix: bytes) -> str:
-    """Count by the first part after the prefix, which is the resource or its API group."""
+    """Count by the first part after the prefix, which is the resource or its API group.
+
+    Losses come first, so that a long plan does not hide them.
+    """
     counts: dict[bytes, Counter[str]] = defaultdict(Counter)
     for key, action in plan.actions():
         counts[key[len(prefix) :].partition(b"/")[0]][action] += 1
     changed = [name for name, count in counts.items() if count.keys() != {"keep"}]
+    changed.sort(key=lambda name: (not counts[name]["delete"], not counts[name]["replace"]))
     rows: list[list[object]] = [["KEYS", *map(str.upper, ACTIONS)]]
     for name in changed[:SHOWN_DIRECTORIES]:
         start = name[:SHOWN_BYTES] + b"..." * (len(name) > SHOWN_BYTES)
         rows.append([shown(prefix + start), *(counts[name][action] for action in ACTIONS)])
+    if omitted := changed[SHOWN_DIRECTORIES:]:
+        rest = sum((counts[name] for name in omitted), Counter[str]())
+        rows.append([f"({len(omitted)} more)", *(rest[action] for action in ACTIONS)])
     total = sum(counts.values(), Counter())
     return Table().format([*rows, ["total", *(total[action] for action in ACTIONS)]])
 
