@@ -58,6 +58,10 @@ is(join(' ', $yaml =~ /^kind: (\w+)/mg), 'Namespace Service Deployment', 'the se
 unlike($yaml, qr/uid|status|clusterIP|resourceVersion/, 'they have no server-managed fields');
 refuses($state, [ @undelete, qw(ns/shop -y --exclude secret/bd) ], 1, qr/is not among/,
 	'a mistyped exclusion');
+sql(q{CREATE ROLE viewer LOGIN; SELECT store.grant_read('viewer', origin => '/registry')});
+my @viewer = (@undelete, 'ns/shop', '--dsn', $node->connstr('postgres') . ' user=viewer');
+refuses($state, [ @viewer, '-y' ], 1, qr/workloads may need/, 'a role that sees no Secrets');
+refuses($state, [ @viewer, '--partial' ], 5, qr/This creates/, '--partial accepts that');
 
 # The claim cannot be created, so its StatefulSet must not start with a new one.
 kubectl(qw(create -f -), \<<'YAML');

@@ -145,7 +145,7 @@ def print_manifests(plan: list[State]) -> Exit:
 
 def create(creator: Creator, options: Namespace, *, is_partial: bool) -> Exit:
     plan = creator.plan
-    creator.check_prerequisites(partial=options.partial)
+    creator.check_prerequisites(partial=options.partial, has_hidden=is_partial)
     problems, hints = omissions(plan)
     states = [state for state in plan if state.action == RESTORE]
     if options.dry_run or not (states or creator.uids):

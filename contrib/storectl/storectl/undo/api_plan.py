@@ -156,11 +156,14 @@ class ApiPlan:
                     warn(f"{state} will not have its data: volume {binding.name} {obstacle}")
                     del self.bindings[state]
 
-    def check_prerequisites(self, *, partial: bool) -> None:
+    def check_prerequisites(self, *, partial: bool, has_hidden: bool) -> None:
         """A workload would initialize a claim, or an operator a Secret, that is missing."""
         stages = {stage(state) for state in self.plan if state.action.startswith(RESTORE)}
         if stages.isdisjoint((WORKLOADS, CUSTOM)):
             return
+        if has_hidden and not partial:
+            message = "workloads may need objects that this role cannot read; nothing was restored"
+            raise CommandError(message, "Use a role that can, or accept the loss with --partial.")
         kinds = (CLAIM,) if partial else (CLAIM, SECRET)
         if missing := [s for s in self.plan if s.type in kinds and s.action.startswith(CANNOT)]:
             hint = "Correct what the plan says, or accept the loss with --exclude TYPE[/NAME]."
