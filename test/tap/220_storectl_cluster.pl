@@ -268,7 +268,7 @@ like(etcd('c', 'kube', qw(get /app/k)), qr/permission denied/, 'also a grant tha
 my $drift = qr/copied from "[ab]", but differ on "[abc]" for: kube\n/;
 unlike((storectl(@admin, qw(member replace c)))[2], qr/warning/, 'equal grants cause no warning');
 sql('a', q{SELECT store.grant_keys('kube', 'write', '/app/')});
-sql('a', q{SELECT store.transfer_leadership('a')});
+sql('a', q{SELECT store.transfer_leadership('b')});
 fails([ @admin, qw(member replace c) ], 5, $drift, 'replace warns of drift before it asks');
 fails([ @admin, qw(member add), "c=$address{d}" ], 0, $drift, 'so does add');
 sql('c', 'DROP OWNED BY kube');
@@ -276,11 +276,16 @@ sql('c', 'SELECT store.detach(cluster_id) FROM store.status');
 fails([ @admin, qw(recover --from a --dry-run) ], 0, $drift, 'and recover');
 crash('c');
 rmtree($data{c});
-fails(init('c', '--timeout', 0), '[03]', $drift, 'and init');
+fails(init('c', '--timeout', 0), 3, $drift, 'and init');
+ok(StoreCluster::poll('the comparison', sub {
+	(storectl(@{ init('c', '--timeout', 0) }))[2] =~ /timed out: .*first repeat the grant/;
+}), 'a timeout names the repair');
 StoreCluster::poll('the repeated revocation', sub {
 	sql('c', 'SELECT store.barrier()') =~ /^\d+$/ && (storectl(@grant, '--revoke'))[0] == 0;
 });
 succeeds(init('c'), 'after which the member is ready');
 like(etcd('c', 'kube', qw(get /app/k)), qr/permission denied/, 'without the grant');
+sql('b', q{ALTER ROLE "it's me" PASSWORD 'other'});
+fails([ @admin, qw(member replace c) ], 5, qr/differ on "." for: it's me\n/, 'a missed password');
 
 done_testing();

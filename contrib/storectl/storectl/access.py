@@ -57,7 +57,10 @@ EXTENSION_OBJECTS = """
     UNION SELECT 'store'
 """
 # Unlike an export, this is the same in all versions of PostgreSQL.
-CLIENT_GRANTS = "SELECT name, value FROM store.member_config WHERE kind IN ('grant', 'key grant')"
+ACCESS = """
+    SELECT name, value FROM store.member_config WHERE kind IN ('role', 'grant', 'key grant')
+    UNION ALL SELECT rolname, verifier FROM store_internal.granted_roles WHERE verifier IS NOT NULL
+"""
 GRANTED_OBJECT = re.compile(r"^GRANT \w+ ON \w+ (.*?) TO .*", re.S)
 
 
@@ -106,17 +109,17 @@ def warn_of_drift(source: Session, others: Iterable[Session]) -> None:
     """Only the operator knows which member is right, and a repair must not wait for that."""
 
     def grants(session: Session) -> set[tuple[str, str]]:
-        return {(row["name"], row["value"]) for row in session.rows(CLIENT_GRANTS)}
+        return {(row["name"], row["value"]) for row in session.rows(ACCESS)}
 
     for other in others:
         try:
             if other.cluster_id() and (differing := grants(source) ^ grants(other)):
                 roles = ", ".join(sorted({name for name, _ in differing}))
                 warn(
-                    f'grants are copied from "{source.status()["name"]}", but differ on'
-                    f' "{other.status()["name"]}" for: {roles}\n'
-                    "Repeat the grant or revocation that a member missed. Until then, revoked"
-                    " access can return, and a new member may not become ready."
+                    f'grants and password hashes are copied from "{source.status()["name"]}",'
+                    f' but differ on "{other.status()["name"]}" for: {roles}\n'
+                    "Repeat the grant, revocation or password change that a member missed. Until"
+                    " then, revoked access can return, and a new member may not become ready."
                 )
         except psycopg2.Error as error:
             warn(f"could not compare the members' grants: {describe(error)}")

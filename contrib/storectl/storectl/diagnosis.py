@@ -353,6 +353,7 @@ class Diagnosis:
                 advice = (
                     f'If "{lacking}" missed a grant, run "{sync(holding)}".'
                     f' If "{holding}" missed a revocation, run "{sync(lacking)}".'
+                    " A repair shows within 30 s."
                 )
                 yield Finding(lacking, "grants", "roles or grants differ", advice=advice)
                 return

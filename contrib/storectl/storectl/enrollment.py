@@ -41,6 +41,8 @@ def not_ready(session: Session) -> str | None:
         raise CommandError(status["problem"] or status["message"], hint)
     if status["status"] != "CRITICAL" and status["state"] in VOTER_STATES:
         return None
+    if ", unlike on member " in status["message"]:
+        return f"{status['message']}; first repeat the grant or revocation that a member missed"
     copying = session.value(
         "SELECT 'receiving a snapshot, ' || pg_size_pretty(bytes_done) || ' so far'"
         " FROM store.progress_copy WHERE direction = 'receiving'"
