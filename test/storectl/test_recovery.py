@@ -47,7 +47,7 @@ def node(name, times, cluster=OLD, *, state="follower", serves=False, problem=No
     known = dict(enumerate(times, 1))
     fields = {"applied": last, "chain": hash(tuple(times)), "times": known} | data
     held = writes.Writes(**fields)
-    return Node(name, ADDRESSES[name], Mock(), name, ADDRESSES, None, status, serves, held)
+    return Node(name, ADDRESSES[name], MagicMock(), name, ADDRESSES, None, status, serves, held)
 
 
 def make(*nodes, source=None, recorded=()):
