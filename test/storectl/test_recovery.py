@@ -15,6 +15,7 @@ import psycopg2
 
 from storectl import backup_files, issuing, pem, rebuilding, recording, refounding, rotation_checks
 from storectl import survey as status_survey
+from storectl.access import warn_of_drift
 from storectl.bundle import Bundle, Member
 from storectl.commands import grant, member, recover, snapshot, verify
 from storectl.database import Session
@@ -239,6 +240,14 @@ class Waiting(unittest.TestCase):
 
 
 class Neighbors(unittest.TestCase):
+    def test_failed_comparison_of_grants(self):
+        lost, differing = MagicMock(), MagicMock()
+        lost.rows.side_effect = psycopg2.OperationalError("connection lost")
+        differing.rows.return_value = [{"name": "app", "value": "read"}]
+        with patch("storectl.access.warn") as warn:
+            warn_of_drift(MagicMock(), [lost, differing])
+        self.assertRegex(str(warn.call_args_list), "(?s)could not compare.*for: app")
+
     def test_replace_keeps_the_right_cluster(self):
         def check(own, its, state="leader", listed=None):
             bundle = Mock(cluster_id=listed, accepts=lambda each: each == listed)
