@@ -2,12 +2,12 @@
 
 import unittest
 from datetime import UTC, datetime
-from unittest.mock import Mock
+from unittest.mock import Mock, patch
 
 from storectl.commands.revert import usable_state
 from storectl.errors import CommandError
 from storectl.kube.client import ApiError
-from storectl.undo import manifests
+from storectl.undo import completeness, manifests
 from storectl.undo.api_plan import ApiPlan
 from storectl.undo.cluster import check_not_terminating
 from storectl.undo.options import open_cluster
@@ -77,6 +77,19 @@ class Volumes(unittest.TestCase):
 
 
 class Secrets(unittest.TestCase):
+    def test_mirror_may_lack_the_secrets_of_an_operator(self):
+        session = Mock(rows=lambda *_: [{"api_group": "", "kind": "Pod"}])
+        for group, is_expected in (("example.com", True), ("apps", False)):
+            target, warn = Mock(kind=Mock(group=group)), Mock()
+            with patch.multiple(
+                completeness,
+                warn=warn,
+                unretained=lambda *_: [],
+                discover=lambda _: Mock(preferred=list),
+            ):
+                completeness.check(session, Mock(), target, Mock(gaps=[]), partial=False)
+            self.assertEqual("not mirrored: Secret" in str(warn.call_args), is_expected)
+
     def test_only_a_secret_with_its_values_is_restored(self):
         self.assertEqual(planned(deleted("Secret", {"data": {"a": "Yg=="}})), RESTORE)
         self.assertIn("not mirrored", planned(deleted("Secret", {"data": {"a": "(redacted)"}})))

@@ -59,9 +59,9 @@ unlike($yaml, qr/uid|status|clusterIP|resourceVersion/, 'they have no server-man
 refuses($state, [ @undelete, qw(ns/shop -y --exclude secret/bd) ], 1, qr/is not among/,
 	'a mistyped exclusion');
 sql(q{CREATE ROLE viewer LOGIN; SELECT store.grant_read('viewer', origin => '/registry')});
-my @viewer = (@undelete, 'ns/shop', '--dsn', $node->connstr('postgres') . ' user=viewer');
-refuses($state, [ @viewer, '-y' ], 1, qr/workloads may need/, 'a role that sees no Secrets');
-refuses($state, [ @viewer, '--partial' ], 5, qr/This creates/, '--partial accepts that');
+my @viewer = (@undelete, '--dsn', $node->connstr('postgres') . ' user=viewer');
+refuses($state, [ @viewer, qw(ns/shop -y) ], 1, qr/workloads may need/, 'hidden Secrets');
+refuses($state, [ @viewer, qw(ns/shop --partial) ], 5, qr/This creates/, '--partial accepts that');
 
 # The claim cannot be created, so its StatefulSet must not start with a new one.
 kubectl(qw(create -f -), \<<'YAML');
@@ -93,12 +93,19 @@ YAML
 like(fails([ @undelete, qw(sts/db -y) ], 1, qr/would start without Pers/, 'a claim that is taken'),
 	qr/lacks the data of volume shop-disk/, 'the plan names the volume');
 kubectl(qw(delete pvc/data-db-0));
+sql(q{CREATE ROLE deployer LOGIN;
+	SELECT store.grant_read('deployer', kind => kind, origin => '/registry')
+	FROM unnest('{Namespace,StatefulSet}'::text[]) AS kind});
+fails([ @undelete, qw(sts/db -y --dsn), $node->connstr('postgres') . ' user=deployer' ],
+	1, qr/cannot read PersistentVolumeClaim.*workloads may need/s, 'a hidden claim');
+fails([ @viewer, 'sts/db' ], 5, qr/This creates/, 'a built-in workload needs no grant on Secrets');
 succeeds([ @undelete, qw(sts/db -y --wait=2) ], 'without the new claim');
 is(field('pvc/data-db-0', '.spec.volumeName'), 'shop-disk', 'the old one comes back');
 
 # One object with its dependents.  Meanwhile, another claim has taken the volume.
 kubectl(qw(delete gadget/g --cascade=foreground));
 kubectl(qw(patch pv/shop-disk -p), '{"spec": {"claimRef": {"name": "other", "uid": null}}}');
+fails([ @viewer, qw(gadget/g -y) ], 1, qr/workloads may need/, "an operator's hidden Secret");
 fails([ @undelete, qw(gadget/g -y) ], 0, qr/not have its data: .*belongs to another claim/,
 	'an owner is restored');
 is(field('pv/shop-disk', '.spec.claimRef.name') . field('pvc/data-db-0', '.spec.volumeName'),
@@ -143,6 +150,8 @@ YAML
 kubectl(qw(delete crd/gadgets.example.com));
 kubectl(qw(delete configmap/made secret/db statefulset/db --ignore-not-found));
 fails([ @undelete, qw(gadget/g --dry-run) ], 1, qr/kind is not served/, 'a deleted kind');
+fails([ @viewer, qw(crd/gadgets.example.com -y) ], 1, qr/workloads may need/,
+	"the hidden Secrets of a CRD's objects");
 my @definition = (@undelete, qw(crd/gadgets.example.com -y --exclude pvc --exclude sts));
 fails(\@definition, 4, qr{ConfigMap/made was not recreated.*--include}s, 'an absent operator');
 is(field('gadget/g', '.size'), 7, 'a CRD comes back with its objects');

@@ -39,7 +39,7 @@ def configure(parser: ArgumentParser) -> None:
     add_target(parser)
     add = parser.add_argument
     add("--at", metavar="TIME", help=f"{TIME_HELP} (default: just before the deletion began)")
-    add("--partial", action="store_true", help="accept that the history lacks some kinds")
+    add("--partial", action="store_true", help="accept missing history or read grants")
     shared.add_arguments(parser)
 
     add = parser.add_argument_group("filters").add_argument
@@ -77,7 +77,8 @@ def make_plan(
     target: Target,
     filters: rules.Filters,
     options: Namespace,
-) -> tuple[selection.Selection, list[State]]:
+) -> tuple[selection.Selection, list[State], bool]:
+    """The last result tells whether grants may hide a part of the plan."""
     session, origin = history.session, history.origin
     as_new = bool(options.kubeconfig or options.output)
     is_namespace = target.kind.label == "namespace"
@@ -86,8 +87,8 @@ def make_plan(
         name = target.name if is_namespace else target.namespace
         raw.check_namespace(session, origin, name, must_exist=not is_namespace)
     found = selection.select(history, target, resolve_time(session, options.at), as_new=as_new)
+    is_partial = completeness.warn_of_omissions(session, target, origin, as_new=as_new)
     if not found.states:
-        completeness.warn_of_omissions(session, target, origin)
         raise CommandError(f"found no deleted state of {target} at that time")
     completeness.check(session, cluster, target, found, partial=options.partial)
     plan = rules.apply(found, filters, as_new=as_new)
@@ -100,7 +101,7 @@ def make_plan(
         else:
             hazards.mark(session, origin, plan, options)
             raw.warn_of_hidden_owners(plan)
-    return found, plan
+    return found, plan, is_partial
 
 
 def show(options: Namespace, plan: list[State]) -> None:
@@ -208,10 +209,9 @@ def run(options: Namespace) -> Exit:
     origin = find_origin(session, cluster, target, options)
     named = [*filters.named, f"{target.kind.name}/{target.name}"]
     session.rows("SET jit = off; BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY")
-    found, plan = make_plan(
+    found, plan, is_partial = make_plan(
         History(session, origin, options.selector, named), cluster, target, filters, options
     )
-    is_partial = completeness.warn_of_omissions(session, target, origin)
     session.rows("COMMIT")
 
     creator = Creator(cluster, plan) if cluster else None
@@ -224,7 +224,7 @@ def run(options: Namespace) -> Exit:
         creator.dry_run()
     show(options, plan)
     if is_partial and not any(state.action.startswith(RESTORE) for state in plan):
-        hint = "Repeat the command as a role that can read the whole namespace."
+        hint = "Repeat the command as a role that can read them."
         raise CommandError("only objects that this role cannot read may be left to restore", hint)
     if creator:
         return create(creator, options, is_partial=is_partial)

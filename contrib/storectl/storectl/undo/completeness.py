@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from storectl.database import Session
 from storectl.errors import CommandError
 from storectl.kube.discovery import discover
-from storectl.manifest.kinds import DEFINITION
+from storectl.manifest.kinds import BUILTIN, DEFINITION
 from storectl.output import printable, progress, warn
 from storectl.timeline import Target, first_revision
 from storectl.undo.cluster import Cluster, check_not_terminating
@@ -96,6 +96,11 @@ def unmirrored(session: Session, origin: str, cluster: Cluster | None) -> Iterat
         yield f"these kinds are not mirrored: {listing(kinds, 20)}"
 
 
+def has_operator(target: Target) -> bool:
+    """An operator would replace the Secrets and claims of its objects by new ones."""
+    return target.kind.group not in BUILTIN or (target.kind.group, target.kind.name) == DEFINITION
+
+
 def check(
     session: Session, cluster: Cluster | None, target: Target, found: Selection, *, partial: bool
 ) -> None:
@@ -109,6 +114,9 @@ def check(
         lacks = []
         for message in unretained(session, found, None) if cluster else ():
             warn(f"dependents may be missing, because {message}")
+    if cluster and has_operator(target):
+        for message in unmirrored(session, found.origin, cluster):
+            warn(f"dependents may be missing, because {message}")
     if lacks:
         require("\n".join(lacks), "Use --partial to restore what is left.", partial=partial)
     if reasons := ", ".join(sorted({gap["reason"] for gap in found.gaps})):
@@ -116,11 +124,21 @@ def check(
         warn(f"the mirror has a gap since that time ({reasons}); {risk}")
 
 
-def warn_of_omissions(session: Session, target: Target, origin: str) -> bool:
-    """Tell whether grants may hide contents of a namespace."""
-    if target.kind.label != "namespace":
-        return False
-    scopes = (Scope(None, target.name, None, origin), Scope("Secret", target.name, "", origin))
+def related_scopes(target: Target, origin: str, *, as_new: bool) -> list[Scope]:
+    """Return where the objects may be that come back with a target."""
+    kind = (target.kind.group, target.kind.name)
+    is_namespace = target.kind.label == "namespace"
+    namespace = target.name if is_namespace else target.namespace or None
+    if is_namespace or as_new and has_operator(target):
+        return [Scope(None, namespace, None, origin), Scope("Secret", namespace, "", origin)]
+    if as_new and kind == ("apps", "StatefulSet"):
+        return [Scope("PersistentVolumeClaim", namespace, "", origin)]
+    return []
+
+
+def warn_of_omissions(session: Session, target: Target, origin: str, *, as_new: bool) -> bool:
+    """Tell whether grants may hide contents or dependents of a target."""
+    scopes = related_scopes(target, origin, as_new=as_new)
     caveats = [caveat for scope in scopes if (caveat := Visibility(session, scope).caveat())]
     for caveat in caveats:
         warn(caveat)
