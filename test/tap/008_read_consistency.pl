@@ -109,10 +109,12 @@ $_->quit for splice @waiting;
 
 # A read takes no answer to what was asked before it came, however late it
 # arrives: here the session through which the leader speaks to the follower hangs.
-$locker->query_safe('BEGIN');
-$locker->query_safe('LOCK TABLE store.resources IN SHARE MODE');
 StoreCluster::through_sessions($follower, 1);
 my $link = StoreCluster::link_from($follower, $leader);
+# On a new connection, the leader probes the follower's log before it streams entries.
+$follower->safe_psql('postgres', 'SELECT store.put(' . StoreCluster::configmap('probe', 1) . ')');
+$locker->query_safe('BEGIN');
+$locker->query_safe('LOCK TABLE store.resources IN SHARE MODE');
 kill 'STOP', $link;
 # The write goes by way of the follower, and so comes to the leader after the question.
 for my $sql ($READ, 'SELECT op FROM store.put(' . StoreCluster::configmap('seen', 'newer') . ')',

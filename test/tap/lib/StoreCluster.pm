@@ -740,6 +740,8 @@ sub through_sessions
 =item link_from(node, sender)
 
 The process that receives on this node what another one says; waits for it.
+Call through_sessions() first.  The sender drops messages until the handshake is
+complete, so this waits for that too.
 
 =cut
 
@@ -747,9 +749,14 @@ sub link_from
 {
 	my ($node, $sender) = @_;
 	my $name = $sender->name;
+	my $pid = poll("a connection from $name", sub { $node->safe_psql('postgres', qq{SELECT pid
+		FROM pg_stat_activity WHERE application_name = 'store connection from $name'
+			AND state = 'idle' AND query ~ 'raft_receive'}) });
 
-	return poll("a connection from $name", sub { $node->safe_psql('postgres', qq{SELECT pid
-		FROM pg_stat_activity WHERE application_name = 'store connection from $name'}) });
+	$sender->poll_query_until('postgres',
+		"SELECT connected FROM store.members WHERE name = '@{[ $node->name ]}'")
+	  or die "$name did not complete its connection";
+	return $pid;
 }
 
 =pod
