@@ -88,14 +88,16 @@ ok(put($two, 'resumed'), 'keep_identity() undoes detach()');
 	$clone->stop;
 }
 
-# Two disks go back, and their members write another history while the third is down.
-sub fork_history
+# From the saved disks, all members write, and two go back again.  Returns the term of that write.
+sub write_and_go_back
 {
-	my ($name, $in_later_term) = @_;
+	my ($name) = @_;
 
 	$_->stop for $one, $two;
-	copy_folder($_->data_dir, $_->basedir . "/$name") for $one, $two;
+	go_back_in_place($_->basedir . "/$name", $_) for $cluster->nodes;
 	$_->start for $one, $two;
+	succeed($one, 'SELECT store.barrier()');
+	$three->start;
 	put($three, "$name-on-c");
 	for my $node ($one, $two)
 	{
@@ -109,6 +111,22 @@ sub fork_history
 	$_->stop for $three, $one, $two;
 	go_back_in_place($_->basedir . "/$name", $_) for $one, $two;
 	$_->start for $one, $two;
+	succeed($one, 'SELECT store.barrier()');
+	return $term;
+}
+
+# Two disks go back, and their members write another history while the third is down.
+sub fork_history
+{
+	my ($name, $in_later_term) = @_;
+	my $term;
+
+	$_->stop for $three, $one, $two;
+	copy_folder($_->data_dir, $_->basedir . "/$name") for $cluster->nodes;
+
+	# A split vote on either side makes the terms differ.
+	StoreCluster::poll('both sides to elect a leader in the same term',
+		sub { ($term = write_and_go_back($name)) == $cluster->status($one, 'term') });
 	while ($in_later_term
 		&& succeed($one, 'SELECT store.barrier()')
 		&& $cluster->status($one, 'term') <= $term)
@@ -130,7 +148,8 @@ for my $in_later_term (0, 1)
 	put($one, "restarted-$in_later_term");
 	$two->stop;
 	$three->start;
-	reports($three, qr/differs|this node is detached/, 'the third has met the other side');
+	reports($three, $in_later_term ? qr/this node is detached/ : qr/no majority agrees/,
+		'the third has met the other side');
 
 	# It forgets what it saw before the third had applied its writes.
 	$one->restart;
