@@ -23,6 +23,7 @@ from storectl.etcd_messages import put
 from storectl.kube.discovery import Resource
 from storectl.kube.redaction import is_redacted
 from storectl.mirror import api, api_follower, api_kinds, api_reader
+from storectl.mirror.api_target import ApiTarget, Gap
 from storectl.mirror.target import Target
 
 SEED = int(os.environ.get("STORE_SEED", "1"))
@@ -348,6 +349,12 @@ class Guards(MirrorCase):
         self.start()
         self.check_equal()
         self.assertEqual(self.gaps(), ["initial copy", "relist"])
+
+    def test_new_kind_does_not_hide_the_removal_of_another(self):
+        target = ApiTarget(self.session, f"{self.origin}/".encode())
+        target.note_gap(Gap("new kind"))
+        target.note_gap(Gap("removed kind"))
+        self.assertEqual(target.state.gap, "relist")
 
     def test_removed_mirror_keeps_its_gaps_and_can_start_again(self):
         self.start()

@@ -1,4 +1,4 @@
-"""Reverts to a time, with a mirror of a simulated API server.  Run by 573_revert_mirror.pl."""
+"""Revert and undelete, with a mirror of a simulated API server.  Run by 573_revert_mirror.pl."""
 
 import sys
 import unittest
@@ -8,13 +8,14 @@ from test_api_mirror import MirrorCase
 
 from storectl import cli
 from storectl.mirror import api_follower
+from storectl.mirror.target import Target
 from storectl.undo import dating
 from storectl.undo.cluster import Cluster
 
 UNKNOWN = r"(?s)\A1\n.*at that time is not known: {}.*--to REVISION"
 
 
-class Revert(MirrorCase):
+class UndoCase(MirrorCase):
     def setUp(self):
         super().setUp()
         self.enterContext(patch.object(Cluster, "has_origin", lambda *_: True))
@@ -37,15 +38,20 @@ class Revert(MirrorCase):
     def now(self):
         return self.session.value("SELECT now()::text")
 
-    def revert(self, to, *, asks_cluster=True):
+    def undo(self, command, *flags, target="cm/first", asks_cluster=False):
         """Return the exit status and the output."""
-        words = ["storectl", "revert", "cm/first", "-nshop", "-oyaml", f"--to={to}"]
+        words = ["storectl", command, target, "-nshop", "-oyaml", *flags]
         words += [f"--origin={self.origin}", f"--dsn=dbname=postgres user={self.role}"]
         words += [f"--kubeconfig={self.kubeconfig}"] * asks_cluster
         start = self.log.tell()
         with patch.object(sys, "argv", words):
             status = cli.main()
         return f"{status}\n{self.log.getvalue()[start:]}"
+
+
+class Revert(UndoCase):
+    def revert(self, to, *, asks_cluster=True):
+        return self.undo("revert", f"--to={to}", asks_cluster=asks_cluster)
 
     def revision_of(self, value):
         query = """SELECT min(resource_version) FROM store.object_events
@@ -125,6 +131,47 @@ class Revert(MirrorCase):
         self.assertRegex(output, rf"(?s)\A0\n.*use --to {self.revision_of('good')}\n.*a: old")
         with patch.object(dating, "DELAY_SECONDS", 0):
             self.assertNotIn("received a change", self.revert(time))
+
+
+class Undelete(UndoCase):
+    def check_needs_partial(self):
+        self.assertRegex(self.undo("undelete"), r"(?s)\A1\n(?!.*a: old).*no longer mirrored")
+        self.assertRegex(self.undo("undelete", "--partial"), r"(?s)\A0\n.*no longer.*a: old")
+
+    def test_kind_that_is_no_longer_mirrored(self):
+        time = self.now()
+        self.start("--skip-kinds=configmaps", "--relist")
+        self.follows()
+        self.check_needs_partial()
+        self.assertRegex(self.undo("undelete", f"--at={time}"), r"(?s)\A0\n.*a: old")
+
+    def test_mirror_that_was_removed_during_a_gap(self):
+        self.server.end_watches({"/widgets": 403})
+        self.until(lambda: self.gaps("until IS NULL"))
+        self.kill()
+        Target(self.session, f"{self.origin}/".encode()).remove()
+        self.check_needs_partial()
+
+    def test_deletion_that_the_mirror_saw_is_trusted(self):
+        self.follows()
+        self.server.write("configmaps", "first", None)
+        self.check_equal()
+        self.follows()
+        self.start("--skip-kinds=configmaps", "--relist")
+        self.follows()
+        self.assertRegex(self.undo("undelete"), r"(?s)\A0\n(?!.*ConfigMap/first).*a: old")
+
+    def test_deletion_found_by_a_relist_is_named(self):
+        self.kill()
+        self.server.write("configmaps", "first", None)
+        self.start("--relist")
+        self.check_equal()
+        self.assertRegex(self.undo("undelete"), r"(?s)\A0\n.*last changes of: ConfigMap/first")
+
+    def test_error_names_a_kind_that_is_not_mirrored(self):
+        for words in ["undelete"], ["revert", "--to=1s"]:
+            self.assertIn("Pod is not mirrored", self.undo(*words, target="pod/none"))
+            self.assertNotIn("not mirrored", self.undo(*words, target="cm/none"))
 
 
 if __name__ == "__main__":

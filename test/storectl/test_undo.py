@@ -78,7 +78,8 @@ class Volumes(unittest.TestCase):
 
 class Secrets(unittest.TestCase):
     def test_mirror_may_lack_the_secrets_of_an_operator(self):
-        session = Mock(rows=lambda *_: [{"api_group": "", "kind": "Pod"}])
+        session = Mock(rows=lambda *_: [{"prefix": "/r/", "api_group": "", "kind": "Pod"}])
+        found = Mock(origin="/r", gaps=[])
         for group, is_expected in (("example.com", True), ("apps", False)):
             target, warn = Mock(kind=Mock(group=group)), Mock()
             with patch.multiple(
@@ -87,7 +88,7 @@ class Secrets(unittest.TestCase):
                 unretained=lambda *_: [],
                 discover=lambda _: Mock(preferred=list),
             ):
-                completeness.check(session, Mock(), target, Mock(gaps=[]), partial=False)
+                completeness.check(session, Mock(), target, found, partial=False)
             self.assertEqual("not mirrored: Secret" in str(warn.call_args), is_expected)
 
     def test_only_a_secret_with_its_values_is_restored(self):
@@ -118,6 +119,12 @@ class Revert(unittest.TestCase):
         self.assertEqual(usable(data={"a": "Yg=="})["data"], {"a": "Yg=="})
         self.assertRaisesRegex(CommandError, "not mirrored", usable, data={"a": "(redacted)"})
         self.assertRaisesRegex(CommandError, "is unreadable", usable, unreadable="encrypted")
+
+    def test_deleting_an_unreadable_object_is_not_advised(self):
+        session = Mock(named_rows=lambda *_: [{"value": b""}])
+        with self.assertRaises(CommandError) as refusal:
+            usable_state(session, Mock(), "/r", 1, [{"unreadable": "too deep"}])
+        self.assertNotIn("delete", refusal.exception.hint)
 
     def test_empty_kubeconfig_does_not_mean_a_direct_write(self):
         self.assertRaisesRegex(CommandError, "must not be empty", open_cluster, Mock(kubeconfig=""))

@@ -185,6 +185,15 @@ SQL
 fails([ @undelete, qw(ns/shop --origin /m -o yaml) ], 0,
 	qr{: Run/ran;.*separately: RoleBinding/eve, Secret/join;.*mirror: Job/unseen;.*again: Config}s,
 	'what may have finished, been revoked, or deleted on purpose is left out');
+sql(<<'SQL');
+SELECT mirror('batch/v1', 'Job', 'early');
+SELECT store.barrier() AS gap \gset
+SELECT remove('early');
+SELECT put('store/mirror:/m/\0002', jsonb_build_object('gap', 'relist', 'gap_revision', :gap));
+SELECT del('/m/namespaces/shop');
+SQL
+fails([ @undelete, qw(ns/shop --origin /m -o yaml) ], 0, qr{gap of the mirror: Job/early},
+	'also if the gap ended before the namespace was deleted');
 
 # revert
 my $CONTENT = q{SELECT object - 'metadata', labels, object #> '{metadata,finalizers}',

@@ -1,4 +1,4 @@
-# storectl revert to a time, from a mirror that is late, stopped or has gaps.
+# storectl revert and undelete, from a mirror that is late, stopped or has gaps.
 
 use strict;
 use warnings;
@@ -16,8 +16,12 @@ $node->safe_psql('postgres', 'CREATE EXTENSION store; SELECT store.barrier()');
 local @ENV{qw(PGHOST PGPORT)} = ($node->host, $node->port);
 local $ENV{PYTHONPATH} = "$top/contrib/storectl";
 
-my ($status, undef, $err) =
-  capture('/usr/bin/python3', '-B', "$top/test/storectl/test_revert_mirror.py", 'Revert');
-is($status, 0, join ' ', 'Revert', $err =~ /^(?:FAIL|ERROR): (\w+)/mg) or diag($err);
+for my $class (qw(Revert Undelete))
+{
+	my ($status, undef, $err) =
+	  capture('/usr/bin/python3', '-B', "$top/test/storectl/test_revert_mirror.py", $class);
+
+	is($status, 0, join ' ', $class, $err =~ /^(?:FAIL|ERROR): (\w+)/mg) or diag($err);
+}
 
 done_testing();

@@ -39,7 +39,7 @@ from storectl.undo import options as shared
 from storectl.undo.cluster import Cluster, check_not_terminating, is_terminating
 from storectl.undo.dating import Dating, is_mirrored
 from storectl.undo.exact import exact
-from storectl.undo.selection import IS_TARGET, identity
+from storectl.undo.selection import IS_TARGET, identity, warn_if_unmirrored
 from storectl.undo.states import dig, entries
 from storectl.visibility import Visibility
 
@@ -170,10 +170,7 @@ def usable_state(
         return states[0]
     past = exact(states[0], bytes(stored_at(session, target, origin, revision)["value"]))
     if "unreadable" in past:
-        hint = (
-            "Edit it with kubectl. If nothing depends on it, a role with write-keys can instead"
-            " delete it, and use undelete with --at and without --kubeconfig."
-        )
+        hint = "Edit it with kubectl."
         raise CommandError(f"the state of {target} is unreadable: {past['unreadable']}", hint)
     if past["kind"] == "Secret" and is_redacted(past):
         raise CommandError(f"the values of {target} were not mirrored")
@@ -230,6 +227,7 @@ def not_live(session: Session, target: Target, options: Namespace) -> CommandErr
     visibility = Visibility(session, target.scope(options.origin))
     visibility.require()
     visibility.warn()
+    warn_if_unmirrored(session, target, options.origin)
     hint = 'To restore a deleted object, use "storectl undelete" with --at.'
     return CommandError(f"{target} does not exist", hint)
 

@@ -217,6 +217,8 @@ def run(options: Namespace) -> Exit:
     creator = Creator(cluster, plan) if cluster else None
     if creator:
         creator.complete_plan()
+    if not options.at:
+        completeness.check_last_states(session, found, plan, partial=options.partial)
     rules.explain(found, plan)
     if options.output:
         return print_manifests(plan)

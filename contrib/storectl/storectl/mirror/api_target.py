@@ -147,7 +147,7 @@ class ApiTarget(Target):
         """
         state = self.state
         reasons = {state.gap, gap.reason} - {"", UNVERIFIED}
-        if "new kind" in reasons and reasons & {"delay", "relist", "repair"}:
+        if "new kind" in reasons and reasons & {"delay", "relist", "removed kind", "repair"}:
             state.gap = "repair" if "repair" in reasons else "relist"
         elif gap.reason != UNVERIFIED or not state.gap:
             self.open_gap(gap.reason)

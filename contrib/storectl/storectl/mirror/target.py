@@ -235,6 +235,7 @@ class Target(EtcdCalls):
         ops = [delete(self.key, self.key + b"\1")]
         if self.state.phase != "finished":
             self.open_gap("removed")
+            self.state.gap = "removed"  # even if one was open, because undelete relies on it
             gap = b"%s\0%d" % (self.key, self.state.gap_revision)
             ops = [delete(self.key), delete(self.key + b"\0:", self.key + b"\1")]
             ops.append(put(gap, value=self.encoded_state()))

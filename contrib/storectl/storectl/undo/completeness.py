@@ -10,11 +10,12 @@ from storectl.manifest.kinds import BUILTIN, DEFINITION
 from storectl.output import printable, progress, warn
 from storectl.timeline import Target, first_revision
 from storectl.undo.cluster import Cluster, check_not_terminating
-from storectl.undo.selection import IS_TARGET, NAMESPACE, Selection, identity
-from storectl.undo.states import can_read, dig, listing
+from storectl.undo.selection import IS_TARGET, NAMESPACE, Selection, identity, mirrored_kinds
+from storectl.undo.states import RESTORE, State, dig, listing
 from storectl.visibility import Scope, Visibility
 
 CATCH_UP_SECONDS = 15
+LOSSLESS_GAPS = {"delay", "new kind", "split transaction", "stalled"}
 
 # Controllers create these again, with rare exceptions.
 GENERATED = {"ControllerRevision", "Endpoints", "EndpointSlice", "Event", "Lease", "Pod"}
@@ -33,7 +34,6 @@ RULES = """
     SELECT kind, to_jsonb(r) -> 'except_kinds' AS excepted FROM store.retention AS r
     WHERE coalesce(to_jsonb(r) ->> 'origin', %(origin)s) = %(origin)s ORDER BY kind
 """
-MIRRORED = "SELECT api_group, kind FROM store.mirror_kinds WHERE prefix = %s || '/'"
 
 
 def require(message: str, hint: str, *, partial: bool) -> None:
@@ -83,16 +83,14 @@ def unretained(session: Session, selection: Selection, kind: str | None) -> Iter
 
 def unmirrored(session: Session, origin: str, cluster: Cluster | None) -> Iterator[str]:
     """An API mirror lacks the kinds that it may not read, or was told to skip."""
-    has_view = session.value("SELECT to_regclass('store.mirror_kinds')")
-    rows = session.rows(MIRRORED, origin) if has_view and can_read(session, has_view) else []
-    if not rows:
+    copied = mirrored_kinds(session).get(origin)
+    if not copied:
         return
     served = {("", "Secret")}
     for resource in discover(cluster.client).preferred() if cluster else ():
         if resource.namespaced and resource.verbs >= {"create", "list", "watch"}:
             served.add((resource.group, resource.kind))
-    missing = served - {(row["api_group"], row["kind"]) for row in rows}
-    if kinds := sorted({kind for _, kind in missing} - GENERATED):
+    if kinds := sorted({kind for _, kind in served - copied} - GENERATED):
         yield f"these kinds are not mirrored: {listing(kinds, 20)}"
 
 
@@ -122,6 +120,27 @@ def check(
     if reasons := ", ".join(sorted({gap["reason"] for gap in found.gaps})):
         risk = "objects can be missing or outdated"
         warn(f"the mirror has a gap since that time ({reasons}); {risk}")
+
+
+def check_last_states(
+    session: Session, found: Selection, plan: list[State], *, partial: bool
+) -> None:
+    """A mirror also deletes what it stops copying, which then keeps changing in the cluster."""
+    copied = mirrored_kinds(session).get(found.origin)
+    dropped, doubtful = [], []
+    for state in plan:
+        reasons = {gap["reason"] for gap in found.gaps if state.began in gap["revisions"]}
+        if state.action != RESTORE or reasons <= LOSSLESS_GAPS:
+            continue
+        if "removed" in reasons or (copied and state.type not in copied):
+            dropped.append(state)
+        else:
+            doubtful.append(state)
+    if doubtful:
+        warn(f"the mirror may have missed the last changes of: {listing(doubtful)}")
+    if dropped:
+        message = f"no longer mirrored, so the last known state may be outdated: {listing(dropped)}"
+        require(message, "Use --partial to restore that state.", partial=partial)
 
 
 def related_scopes(target: Target, origin: str, *, as_new: bool) -> list[Scope]:

@@ -23,9 +23,12 @@ IS_TARGET = """api_group = %(group)s AND kind = ANY (%(kinds)s) AND name = %(nam
 IS_DEPENDENT = """(%(namespace)s = '' OR namespace = %(namespace)s) AND kind <> 'Event'
     AND jsonb_path_query_array(object, '$.metadata.ownerReferences[*].uid') ?| %(uids)s"""
 IS_CLAIM = "(api_group, kind, namespace) = ('', 'PersistentVolumeClaim', %(namespace)s)"
+# The transaction that ends a gap can hold its last changes.
 GAPS = """
-    SELECT reason, revisions FROM store.mirror_gaps
-    WHERE revisions && int8range(%s, NULL) AND starts_with(%s || '/', prefix)
+    SELECT reason, closed AS revisions
+    FROM store.mirror_gaps, int8range(lower(revisions), upper(revisions), '[]') AS closed
+    WHERE NOT isempty(revisions) AND starts_with(%s || '/', prefix)
+        AND (revisions && int8range(%s, NULL) OR closed @> ANY (%s::bigint[]))
 """
 
 
@@ -35,7 +38,7 @@ class Selection:
     states: list[State]
     root: State | None  # the target, unless only the contents of a live namespace are wanted
     moment: int  # the revision to return to
-    gaps: list[Row]  # of the origin's mirror since then
+    gaps: list[Row]  # of the origin's mirror since then, or around an earlier deletion
 
 
 def identity(target: Target) -> dict[str, object]:
@@ -59,10 +62,28 @@ def origins_of(session: Session, target: Target, options: Namespace) -> list[str
     return sorted(origin for origin in found if options.origin in (None, origin))
 
 
+def mirrored_kinds(session: Session) -> dict[str, set[tuple[str, str]]]:
+    """Return the groups and kinds that each origin's API mirror copies now."""
+    found: dict[str, set[tuple[str, str]]] = {}
+    view = session.value("SELECT to_regclass('store.mirror_kinds')")
+    if view and can_read(session, view):
+        for row in session.rows("TABLE store.mirror_kinds"):
+            origin = row["prefix"].removesuffix("/")
+            found.setdefault(origin, set()).add((row["api_group"], row["kind"]))
+    return found
+
+
+def warn_if_unmirrored(session: Session, target: Target, origin: str | None) -> None:
+    for name, kinds in sorted(mirrored_kinds(session).items()):
+        if origin in (None, name) and (target.kind.group, target.kind.name) not in kinds:
+            warn(f'kind {target.kind.name} is not mirrored in origin "{name}"')
+
+
 def no_deletion(session: Session, target: Target, origin: str | None) -> CommandError:
     visibility = Visibility(session, target.scope(origin))
     visibility.require()
     visibility.warn()
+    warn_if_unmirrored(session, target, origin)
     seen = "" if visibility.is_complete else " that this role can read"
     return CommandError(
         f"found no deletion of {target}{seen}",
@@ -151,5 +172,6 @@ def select(history: History, target: Target, at: str | None, *, as_new: bool) ->
             state.object = exact(state.object, bytes(state.stored))
     if root:
         root.is_named = True
-    gaps = history.session.rows(GAPS, period.moment + 1, history.origin)
+    deletions = [state.began for state in states]
+    gaps = history.session.rows(GAPS, history.origin, period.moment + 1, deletions)
     return Selection(history.origin, states, root, period.moment, gaps)
