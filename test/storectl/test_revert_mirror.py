@@ -144,6 +144,7 @@ class Undelete(UndoCase):
         self.follows()
         self.check_needs_partial()
         self.assertRegex(self.undo("undelete", f"--at={time}"), r"(?s)\A0\n.*a: old")
+        self.assertIn("ConfigMap is not mirrored", self.undo("undelete", f"--at={self.now()}"))
 
     def test_mirror_that_was_removed_during_a_gap(self):
         self.server.end_watches({"/widgets": 403})

@@ -89,7 +89,7 @@ class Secrets(unittest.TestCase):
                 discover=lambda _: Mock(preferred=list),
             ):
                 completeness.check(session, Mock(), target, found, partial=False)
-            self.assertEqual("not mirrored: Secret" in str(warn.call_args), is_expected)
+            self.assertEqual("Secret" in str(warn.call_args), is_expected)
 
     def test_only_a_secret_with_its_values_is_restored(self):
         self.assertEqual(planned(deleted("Secret", {"data": {"a": "Yg=="}})), RESTORE)

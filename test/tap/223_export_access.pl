@@ -84,5 +84,8 @@ fails([@sync], 5, qr/two gains: role \(team\)\s+two loses: membership \(watcher\
 succeeds([ @sync, '--yes' ], 'sync');
 is(access_of($_), access_of($one), $_->name . ' follows the revocations') for $two, $three;
 like(succeeds([@sync], 'a second sync'), qr/already agree/, 'has nothing to do');
+$three->stop;
+like((Storectl::capture('storectl', @sync))[1], qr/not checked: three/,
+	'sync does not speak for a member that is down');
 
 done_testing();

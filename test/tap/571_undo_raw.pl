@@ -161,8 +161,8 @@ sql(q{SELECT etcd('KV/Put', ARRAY[pb(1, 'store/mirror:/r/\000kinds/pods/')
 		|| pb(2, '[["", "v1", "Pod"]]'::text)]);
 	SELECT put('store/mirror:/r/', '{"phase": "following"}'::text)});
 refuses($state, [ @undelete, qw(svc/taken -y) ], 1, qr/is a mirror.*--kubeconfig/s, 'a mirror');
-fails([ @undelete, qw(ns/shop -o yaml) ], 1, qr/not mirrored: Secret.*--partial/s,
-	'a namespace whose Secrets were not mirrored');
+fails([ @undelete, qw(ns/shop -o yaml) ], 1, qr/not mirrored: ConfigMap.*Secret.*--partial/s,
+	'a namespace whose ConfigMaps and Secrets were not mirrored');
 
 # An API mirror, which can miss changes, and record those of different kinds out of order.
 sql(<<"SQL");
@@ -194,6 +194,15 @@ SELECT del('/m/namespaces/shop');
 SQL
 fails([ @undelete, qw(ns/shop --origin /m -o yaml) ], 0, qr{gap of the mirror: Job/early},
 	'also if the gap ended before the namespace was deleted');
+sql(<<'SQL');
+SELECT put('/m/apiextensions.k8s.io/customresourcedefinitions/pots.a.b',
+	object('CustomResourceDefinition', NULL, 'pots.a.b',
+		'{"spec": {"group": "a.b", "names": {"kind": "Pot", "plural": "pots"}}}',
+		'{"resourceVersion": "7"}') || '{"apiVersion": "apiextensions.k8s.io/v1"}');
+SELECT remove('pots.a.b');
+SQL
+fails([ @undelete, qw(crd/pots.a.b -o yaml) ], 0, qr/found no Pot objects; the mirror may/,
+	'a mirrored CRD does not come back empty without a warning');
 
 # revert
 my $CONTENT = q{SELECT object - 'metadata', labels, object #> '{metadata,finalizers}',

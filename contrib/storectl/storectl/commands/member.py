@@ -377,5 +377,7 @@ def sync(options: Namespace) -> Exit:
     declare(source, entries)
     recording.record(source, options.certs, is_new=options.new_cluster)
     text = f"updated {', '.join(changes)}" if changes else "roles and grants already agree"
+    if unreachable:
+        text += f"; not checked: {', '.join(unreachable)}"
     report(options, {"updated": changes, "unreachable": unreachable}, text)
     return Exit.DEGRADED if unreachable else Exit.OK

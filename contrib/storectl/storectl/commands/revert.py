@@ -228,7 +228,10 @@ def not_live(session: Session, target: Target, options: Namespace) -> CommandErr
     visibility.require()
     visibility.warn()
     warn_if_unmirrored(session, target, options.origin)
-    hint = 'To restore a deleted object, use "storectl undelete" with --at.'
+    hint = (
+        'To restore a deleted object, use "storectl undelete" with --at.'
+        " If it is only missing from a mirror, add -o yaml and apply that manifest."
+    )
     return CommandError(f"{target} does not exist", hint)
 
 

@@ -89,6 +89,7 @@ def make_plan(
     found = selection.select(history, target, resolve_time(session, options.at), as_new=as_new)
     is_partial = completeness.warn_of_omissions(session, target, origin, as_new=as_new)
     if not found.states:
+        selection.warn_if_unmirrored(session, target, origin)
         raise CommandError(f"found no deleted state of {target} at that time")
     completeness.check(session, cluster, target, found, partial=options.partial)
     plan = rules.apply(found, filters, as_new=as_new)

@@ -5,6 +5,7 @@ from collections.abc import Iterator
 
 from storectl.database import Session
 from storectl.errors import CommandError
+from storectl.history.coverage import ESSENTIAL_KINDS
 from storectl.kube.discovery import discover
 from storectl.manifest.kinds import BUILTIN, DEFINITION
 from storectl.output import printable, progress, warn
@@ -28,7 +29,7 @@ REMAINS = f"""
                 SELECT store.decode(previous_value) #>> '{{spec,names,kind}}' FROM store.key_history
                 WHERE deleted AND origin = %(origin)s AND {IS_TARGET}
                 ORDER BY revision DESC LIMIT 1))
-    LIMIT 1
+    ORDER BY 1
 """
 RULES = """
     SELECT kind, to_jsonb(r) -> 'except_kinds' AS excepted FROM store.retention AS r
@@ -59,10 +60,10 @@ def wait_for_copy(
     while (rows := session.named_rows(REMAINS, parameters)) and time.monotonic() < deadline:
         time.sleep(0.25)
     if rows:
-        message = (
-            f"the store still has {printable(*rows[0].values())}, which the cluster has deleted"
-        )
-        require(message, 'See "storectl mirror --status", or use --partial.', partial=partial)
+        names = listing(printable(*row.values()) for row in rows)
+        message = f"the store still has {names}, which the cluster has deleted"
+        hint = 'See "storectl mirror --status". With --partial, these deletions are ignored.'
+        require(message, hint, partial=partial)
 
 
 def unretained(session: Session, selection: Selection, kind: str | None) -> Iterator[str]:
@@ -86,11 +87,12 @@ def unmirrored(session: Session, origin: str, cluster: Cluster | None) -> Iterat
     copied = mirrored_kinds(session).get(origin)
     if not copied:
         return
-    served = {("", "Secret")}
+    missing = set(ESSENTIAL_KINDS) - {kind for _, kind in copied}
     for resource in discover(cluster.client).preferred() if cluster else ():
-        if resource.namespaced and resource.verbs >= {"create", "list", "watch"}:
-            served.add((resource.group, resource.kind))
-    if kinds := sorted({kind for _, kind in served - copied} - GENERATED):
+        is_stored = resource.namespaced and resource.verbs >= {"create", "list", "watch"}
+        if is_stored and (resource.group, resource.kind) not in copied:
+            missing.add(resource.kind)
+    if kinds := sorted(missing - GENERATED):
         yield f"these kinds are not mirrored: {listing(kinds, 20)}"
 
 
@@ -107,7 +109,11 @@ def check(
     if kind == NAMESPACE:
         lacks = [*unretained(session, found, None), *unmirrored(session, found.origin, cluster)]
     elif root and kind == DEFINITION:
-        lacks = [*unretained(session, found, str(dig(root.object, "spec", "names", "kind")))]
+        defined = str(dig(root.object, "spec", "names", "kind"))
+        lacks = [*unretained(session, found, defined)]
+        # The mirror forgets a kind with its definition, so nothing tells whether it was copied.
+        if root.is_mirrored and not any(state.kind == defined for state in found.states):
+            warn(f"found no {printable(defined)} objects; the mirror may not have copied this kind")
     else:
         lacks = []
         for message in unretained(session, found, None) if cluster else ():
