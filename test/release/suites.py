@@ -65,6 +65,7 @@ def suites() -> dict[str, list[Part]]:
             installed("kubernetes-validation"),
             installed("quantity-compare"),
         ],
+        "kubernetes-manual": [installed("kubernetes")],
         "etcd-robustness": [installed("etcd-robustness MINUTES=5 SEED=1")],
         "drill": [Part("scripts/drill", count_prove)],
         "tenant-drill": [Part("make -s tenant-drill", count_prove)],
