@@ -315,6 +315,14 @@ install_privately()
 	fi
 }
 
+# Spare each storectl command of the private root from compiling its modules.  Python
+# compares hashes, so it notices a module that is replaced within the same second.
+compile_storectl()
+{
+	/usr/bin/python3 -m compileall -q --invalidation-mode checked-hash \
+		"$("$BINDIR/pg_config" --sharedir)/store/storectl"
+}
+
 find_bindir()
 {
 	BINDIR=$WORKSHOP/root$("$PG_CONFIG" --bindir)

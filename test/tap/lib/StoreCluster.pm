@@ -130,7 +130,7 @@ sub server
 sub init_data_folder
 {
 	my ($node, %params) = @_;
-	my $template = "$ENV{TESTDATADIR}/template";
+	my $template = $ENV{STORE_INITDB_TEMPLATE} // "$ENV{TESTDATADIR}/template";
 	my $run = \&PostgreSQL::Test::Utils::system_or_bail;
 
 	no warnings 'redefine';
@@ -140,7 +140,10 @@ sub init_data_folder
 		flock($lock, LOCK_EX) or die "flock: $!";
 		return $run->('cp', '-RPp', $template, $node->data_dir) if -e $template;
 		$run->(@_);
-		return $run->('cp', '-RPp', $node->data_dir, $template);
+
+		# A test that is killed here must not leave a partial template.
+		$run->('cp', '-RPp', $node->data_dir, "$template.$$");
+		return $run->('mv', "$template.$$", $template);
 	};
 	$node->init(
 		allows_streaming => $params{allows_streaming},
