@@ -287,11 +287,11 @@ ok($one->poll_query_until('postgres', 'SELECT problem IS NULL FROM store.status'
 	eval { $idle->quit };
 	is( ($member->psql('template1', 'ALTER DATABASE postgres RENAME TO moved'))[0],
 		0, 'and renamed');
-	ok($member->poll_query_until('moved', 'SELECT store.barrier() > 0'),
-		'it takes part under its new name');
 	ok( $other->poll_query_until('postgres', q{SELECT conninfo ~ 'dbname=moved' FROM store.members
 			WHERE name = '} . $member->name . q{'}),
 		'which the others learn');
+	ok($member->poll_query_until('moved', 'SELECT store.barrier() > 0'),
+		'it takes part under its new name');
 
 	$database_is->('postgres');
 	is( ($member->psql('template1', 'ALTER DATABASE moved RENAME TO postgres'))[0],
