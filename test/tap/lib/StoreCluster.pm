@@ -428,7 +428,9 @@ sub wait_all_writable
 
 	for my $node ($self->running)
 	{
-		$node->poll_query_until('postgres', 'SELECT store.barrier() > 0')
+		# poll_query_until() counts attempts, and each could take the request timeout.
+		poll('a barrier on ' . $node->name,
+			sub { return ($node->psql('postgres', 'SELECT store.barrier() > 0'))[1] eq 't' })
 		  or die $node->name . ' does not come back';
 	}
 	return;
