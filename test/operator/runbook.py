@@ -1,5 +1,6 @@
 """The operator: runs commands, is interrupted, repeats them, and follows their hints literally."""
 
+import itertools
 import random
 import time
 from collections.abc import Sequence
@@ -157,11 +158,14 @@ class Runbook:
         """Do what "storectl status" says, until both it and the servers report health."""
         site = self.site
         deadline = time.monotonic() + 2 * PATIENCE_SECONDS
-        while time.monotonic() < deadline:
+        for n_repairs in itertools.count():
             holds_within(HEALING_SECONDS, lambda: not site.defects())
             status = self.status()
             if status.code == 0 and not site.defects():
                 return
+            # Each member may need a repair of its own, however slow the machine is.
+            if n_repairs >= len(site.members) and time.monotonic() >= deadline:
+                break
             self.repair_once(status)
         defects = ", ".join(sorted(site.defects())) or "the servers report none"
         raise Violation("progress", f"hints lead nowhere ({defects}): {status.output}")

@@ -3,14 +3,17 @@
 import unittest
 from dataclasses import replace
 from typing import Any
+from unittest.mock import Mock, patch
 
 import checks
 import confirmations
 import hints
 from checks import Ack, Look, Scene, Seat, Violation
 from confirmations import Holder
+from console import Result
 from hints import Hint
 from ledger import Ledger
+from runbook import Runbook
 
 HOSTS = {"a": "host-a", "b": "host-b", "c": "host-c"}
 SEATS = {name: Seat(host, ord(name), votes=True) for name, host in HOSTS.items()}
@@ -164,6 +167,27 @@ class Hints(unittest.TestCase):
         self.assertEqual(hints.sources(choices + "Name one with --from."), ["a", "b"])
         self.assertEqual(hints.sources(choices + 'To keep it, use "--from b".'), ["b"])
         self.assertEqual(hints.sources(choices + "Start a member."), [])
+
+
+class Repair(unittest.TestCase):
+    def repair(self, needed: int, seconds_each: int) -> int:
+        """Repair three members that need this many steps, and return the steps taken."""
+        runbook = Mock(site=Mock(members=HOSTS, defects=set))
+        step = runbook.repair_once
+        runbook.status = lambda: Result(int(step.call_count < needed), f"after {step.call_count}")
+        with patch("time.monotonic", lambda: step.call_count * seconds_each):
+            Runbook.repair(runbook)
+        return int(step.call_count)
+
+    def test_slow_steps_repair_every_member(self) -> None:
+        self.assertEqual(self.repair(needed=3, seconds_each=100), 3)
+
+    def test_step_that_ends_after_the_deadline_counts(self) -> None:
+        self.assertEqual(self.repair(needed=5, seconds_each=25), 5)
+
+    def test_useless_steps_fail_with_the_last_status(self) -> None:
+        with self.assertRaisesRegex(Violation, "lead nowhere.*after 5$"):
+            self.repair(needed=100, seconds_each=25)
 
 
 if __name__ == "__main__":
