@@ -30,7 +30,6 @@ sub start_watch
 	return $session;
 }
 
-# Until it sleeps.  Its row of pg_stat_activity then says what it holds.
 sub wait_until_asleep
 {
 	my ($node, $session) = @_;
@@ -40,12 +39,22 @@ sub wait_until_asleep
 		sub {
 			$session->{run}->pump_nb;
 			return $node->safe_psql('postgres', qq{
-				SELECT coalesce(backend_xmin::text, 'none') || ' '
-					|| (SELECT count(*) FROM pg_locks AS l
-						WHERE l.pid = a.pid AND relation IS NOT NULL)
-				FROM pg_stat_activity AS a WHERE application_name = '$session->{app}'
+				SELECT pid FROM pg_stat_activity WHERE application_name = '$session->{app}'
 					AND wait_event_type = 'Extension'});
 		});
+}
+
+# Return its xmin and its number of relation locks.  This needs a second transaction, because
+# pg_stat_activity reads backend_xmin before the wait event.
+sub held_while_asleep
+{
+	my ($node, $session) = @_;
+	my $pid = wait_until_asleep($node, $session);
+
+	return $node->safe_psql('postgres', qq{
+		SELECT coalesce(backend_xmin::text, 'none') || ' '
+			|| (SELECT count(*) FROM pg_locks WHERE pid = $pid AND relation IS NOT NULL)
+		FROM pg_stat_activity WHERE pid = $pid AND state = 'active'});
 }
 
 sub is_done
@@ -90,7 +99,7 @@ my $start = put($leader, 'Pod', 'first', 'a', 0);
 my $read = put($leader, 'Secret', 'first', 'b', 0);
 $follower->safe_psql('postgres', "SELECT store.wait_for($read)");
 my $session = start_watch($follower, "store.watch($start, 'Pod', 'b', timeout => '1 hour')");
-is(wait_until_asleep($follower, $session), 'none 0',
+is(held_while_asleep($follower, $session), 'none 0',
 	'a watcher that sleeps holds neither a snapshot nor a lock');
 put($leader, 'Secret', 'x', 'b', 1);
 put($leader, 'Pod', 'x', 'a', 1);
@@ -187,7 +196,7 @@ is($state, 'RS504', 'a node that is behind says so at once without a timeout');
 ($state, $text) = StoreCluster::sqlstate($other, "SELECT store.watch($last, timeout => '100 ms')");
 is($state, 'RS504', 'and in the end with one');
 $session = start_watch($other, "store.watch($last, 'Pod', timeout => '1 hour')");
-is(wait_until_asleep($other, $session), 'none 0',
+is(held_while_asleep($other, $session), 'none 0',
 	'it waits for the index as it waits for a change');
 kill 'CONT', $apply;
 my $next = put($leader, 'Pod', 'moved', 'd', 2);
