@@ -29,6 +29,7 @@
 #include "workers/worker_start.h"
 
 #include "common/clock.h"
+#include "common/compat.h"
 #include "fmgr.h"
 #include "ipc/worker.h"
 #include "storage/log_store.h"
@@ -52,6 +53,7 @@ static struct
 {
 	CopyReceived progress;
 	PeerSession *session;
+	uint64		wanted_index;	/* what the leader told this node to reach */
 
 	/* the copy */
 	uint64		format;
@@ -189,11 +191,26 @@ check_membership(void)
 	pfree(membership);
 }
 
+/* Exit without installing the copy.  The leader asks again if this node falls behind. */
+pg_noreturn static void
+discard_copy(void)
+{
+	ereport(LOG,
+			(errmsg("the Raft snapshot at index " UINT64_FORMAT " is no longer needed",
+					worker.state.index)));
+	copy_fulfilled();
+	proc_exit(0);
+}
+
 /* Read more of the stream: a message of COPY is a row, about. */
 static void
 read_more(void)
 {
 	worker_check();
+
+	/* The log has caught up, and our lock keeps the apply worker from following it. */
+	if (pg_atomic_read_u64(&progress->commit_index) >= worker.wanted_index)
+		discard_copy();
 	worker.length = peer_copy_read(worker.session, &worker.data, &worker.rows_sent);
 	worker.position = 0;
 	if (worker.length < 0)
@@ -330,13 +347,7 @@ install(void)
 
 	enter(COPY_REPLACING_LOG);
 	if (!borrow_log())
-	{
-		ereport(LOG,
-				(errmsg("the Raft snapshot at index " UINT64_FORMAT " is no longer needed",
-						worker.state.index)));
-		copy_fulfilled();
-		proc_exit(0);
-	}
+		discard_copy();
 	log_store_replace(worker.state.index, worker.term, VARDATA(worker.membership),
 					  VARSIZE(worker.membership) - VARHDRSZ);
 	epoch_begin_at_commit();
@@ -429,6 +440,7 @@ store_copy_main(Datum arg)
 						COPY_REQUEST_BEATS * store_heartbeat_interval, &delay_ms))
 		proc_exit(0);
 
+	worker.wanted_index = request.at_least;
 	attempt(node, &request);
 	status_set_problem(WORKER_COPY, NULL);
 	ereport(LOG,

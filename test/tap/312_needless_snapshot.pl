@@ -1,0 +1,46 @@
+# A member abandons a Raft snapshot once the log has brought it up to date.
+
+use strict;
+use warnings;
+
+use PostgreSQL::Test::Utils;
+use StoreCluster;
+use Test::More;
+
+my $cluster =
+  StoreCluster->new(steady => 1, conf => "fsync = off\nstore.max_apply_delay = 1h\n");
+my $leader = $cluster->wait_for_leader;
+my ($receiver, $keeper) = $cluster->others($leader);
+my $hba = $receiver->data_dir . '/pg_hba.conf';
+
+sub sql { my ($node, $query) = @_; return $node->safe_psql('postgres', $query) }
+
+# Only the leader compacts its log.
+$cluster->wait_all_writable;
+$receiver->stop;
+sql($keeper, q{ALTER SYSTEM SET store.log_segment_size = '1GB'; SELECT pg_reload_conf()});
+sql($leader, q{ALTER SYSTEM SET store.log_segment_size = '64kB'; SELECT pg_reload_conf()});
+$cluster->outrun;
+
+# The leader must not reach the receiver before a lock can hold up the transfer.
+rename $hba, "$hba.open" or die "rename: $!";
+append_to_file($hba, "local all all trust\n");
+$receiver->start;
+my $gate = $receiver->background_psql('postgres');
+$gate->query_safe('BEGIN; TABLE store.raft_copied_leases');
+rename "$hba.open", $hba or die "rename: $!";
+$receiver->reload;
+my $offset = $receiver->wait_for_log(qr/fetching a Raft snapshot/);
+
+sql($leader, q{SELECT store.transfer_leadership('} . $keeper->name . q{')});
+$cluster->wait_all_writable;
+$gate->quit;
+
+$receiver->poll_query_until('postgres', 'SELECT count(*) = 0 FROM store.progress_copy')
+  or die 'the transfer does not end';
+my $log = slurp_file($receiver->logfile, $offset);
+like($log, qr/Raft snapshot at index \d+ is no longer needed/, 'the snapshot is abandoned');
+unlike($log, qr/duplicate key|installed a Raft snapshot/, 'before it is installed');
+$cluster->is_same_everywhere('the members have the same state');
+
+done_testing();
