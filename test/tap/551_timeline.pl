@@ -127,6 +127,20 @@ like(history('oncall', @quiet), qr/$PARTIAL.*does not copy .* Role, RoleBinding,
 	'the kinds that a mirror lacks');
 sql(q{SELECT etcd('KV/DeleteRange', ARRAY[pb(1, 'store/mirror:/r/\000kinds/pods/'::text)])});
 
+# A mirror writes the last objects of its initial copy with the record of that gap.
+sql(<<'SQL');
+CREATE FUNCTION put_op(key text, value text) RETURNS bytea
+	RETURN pb(2, pb(2, (pb(1, key) || pb(2, value))::text)::text);
+SELECT etcd('KV/Txn', ARRAY[put_op('/m/pods/lab/copied', object('Pod', 'lab', 'copied')::text)
+	|| put_op('store/mirror:/m/\0000', '{"gap": "initial copy", "gap_revision": 0}')]);
+SELECT put('/m/pods/lab/later', object('Pod', 'lab', 'later'));
+SQL
+like(
+	history(qw(oncall -n lab --origin /m)),
+	qr/^0\nPod later\n  added\n\n1 change.*1 object of a mirror's initial copy/,
+	'an initial copy is hidden up to its last transaction');
+sql(q{SELECT etcd('KV/DeleteRange', ARRAY[pb(1, 'store/mirror:/m/\0000'::text)])});
+
 sql(q{SELECT store.compact(store.barrier())});
 like(history('oncall', @night), qr/$PARTIAL.*changes before .* are missing/s, 'after compaction');
 

@@ -57,7 +57,8 @@ class Gap:
     following: int | None  # the first revision after it
 
     def contains(self, origin: str, revision: int) -> bool:
-        inside = (self.first or 0) <= revision < (self.following or revision + 1)
+        """The write at "first" precedes a gap, and the one that ends it has its last changes."""
+        inside = (self.first or 0) < revision <= (self.following or revision)
         return inside and overlaps(self.prefix, origin)
 
     def __str__(self) -> str:
