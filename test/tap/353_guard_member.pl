@@ -6,7 +6,7 @@ use warnings;
 use PostgreSQL::Test::Cluster;
 use PostgreSQL::Test::Utils;
 use StoreCluster;
-use Storectl qw(succeeds);
+use Storectl qw(storectl succeeds);
 use StorectlGuards qw(refuses);
 use Test::More;
 
@@ -25,6 +25,13 @@ sub member
 }
 
 sub members { return sql($leader, 'SELECT name, node_id FROM store.members ORDER BY 1') }
+
+my @grant = ('--dsn', $leader->connstr('postgres') . ' user=peer', qw(grant early monitor));
+sql($leader, q{CREATE ROLE early LOGIN PASSWORD 'secret'});
+like((storectl(@grant, '--create'))[2],
+	qr/has a password on other members, but not on node2/, 'a password on one member only');
+is_deeply([ storectl(@grant, '--password-stdin', \"secret\n") ],
+	[ 0, "granted on node1, node2\n", '' ], 'the advice repairs it');
 
 sql($leader, q{CREATE ROLE oncall LOGIN; SELECT store.grant_admin('oncall')});
 my @oncall = ('--dsn', $leader->connstr('postgres') . ' user=oncall');

@@ -186,6 +186,17 @@ def create_role(session: Session, name: str, verifier: str | None) -> None:
         session.rows(SQL("GRANT {} TO {}").format(Identifier(group), role))
 
 
+def warn_of_missing_password(sessions: dict[str, Session], role: str) -> None:
+    """Hashes are not compared, because their salts can differ."""
+    query = "SELECT rolpassword IS NOT NULL FROM pg_authid WHERE rolname = %s"
+    lacking = [name for name, session in sessions.items() if not session.value(query, role)]
+    if 0 < len(lacking) < len(sessions):
+        warn(
+            f'role "{role}" has a password on other members, but not on {", ".join(lacking)};'
+            " to set it on all, repeat the grant with --password-stdin"
+        )
+
+
 def run(options: Namespace) -> Exit:
     function, scope = call(options)
     entry = connect(options)
@@ -234,6 +245,8 @@ def run(options: Namespace) -> Exit:
         if (before - after) & now if options.revoke else after - now:
             message = f'another session changed role "{options.role}" on member "{name}" meanwhile'
             raise CommandError(message, "Repeat the command.")
+    if not options.revoke:
+        warn_of_missing_password(sessions, options.role)
     # Ask only now, because a member that joined meanwhile may have copied the previous grants.
     expected = set().union(*map(expected_members, sessions.values()))
     missing = sorted(expected - {*sessions, *unreachable})
