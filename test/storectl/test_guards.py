@@ -8,7 +8,7 @@ from contextlib import nullcontext
 from pathlib import Path
 from unittest.mock import MagicMock, Mock, call, patch
 
-from storectl import configuration, major_upgrade, server, supervisor
+from storectl import configuration, creation, major_upgrade, server, supervisor
 from storectl.commands import snapshot
 from storectl.database import Session
 from storectl.enrollment import Enrollment
@@ -142,8 +142,11 @@ class Guards(unittest.TestCase):
     def test_root_writes_as_the_owner_of_the_server(self):
         data = MagicMock(**{"stat.return_value.st_uid": 70})
         system = Mock(getuid=lambda: 0, environ={})
-        with patch.multiple(server, os=system, pwd=Mock(), find_bindir=Mock(), Server=Mock()):
-            server.open_directory(data, None)
+        with (
+            patch.multiple(server, os=system, pwd=Mock()),
+            patch.multiple(creation, find_bindir=Mock(), Server=Mock()),
+        ):
+            creation.open_directory(data, None)
         system.setresuid.assert_called_once_with(70, 70, 0)
 
     def test_data_directory_of_root_is_refused(self):
@@ -183,14 +186,15 @@ class Guards(unittest.TestCase):
             names = {"PG_VERSION", "postgresql.conf", "pg_hba.conf", "pg_ident.conf"}
             for name in names:
                 Path(directory, name).touch()
+            cluster = server.DebianCluster("15", "main", "5432", Path(directory))
             with patch.multiple(
-                server,
-                shutil=Mock(),
-                execute=lambda *_: f"15 main 5432 down postgres {directory} log",
-                open_directory=Mock(),
+                creation,
+                debian_clusters=lambda: [cluster],
+                discard_unfinished=Mock(),
+                create_directory=Mock(),
                 open_debian=Mock(),
             ):
-                server.open_server(None, None, 5432)
+                creation.open_server(None, None, 5432)
             self.assertEqual({path.name for path in Path(directory).iterdir()}, names)
 
     def test_member_of_another_cluster_is_not_reported_ready(self):

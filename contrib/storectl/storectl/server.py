@@ -1,11 +1,10 @@
-"""Creates and controls the PostgreSQL server on this machine."""
+"""Controls the PostgreSQL server on this machine."""
 
 import os
 import pwd
 import shutil
 import subprocess
 import sys
-import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
@@ -13,19 +12,22 @@ from pathlib import Path
 
 from storectl.database import Session
 from storectl.errors import CommandError, Exit
-from storectl.output import progress
 
 DEBIAN_ROOT = Path("/usr/lib/postgresql")
-INITDB_OPTIONS = ("--auth-local=peer", "--auth-host=scram-sha-256", "--data-checksums")
-LOCALE_OPTIONS = ("--encoding=UTF8", "--locale=C")
 # pg_upgrade starts both of its servers with -b, and only the new one with these options.
 NEW_SERVER_OPTIONS = b'"synchronous_commit=off" "-c" "fsync=off" "-c" "full_page_writes=off"'
 
 
-def execute(*command: object) -> str:
+def execute(*command: object, pass_fds: tuple[int, ...] = ()) -> str:
     words = [str(word) for word in command]
     done = subprocess.run(
-        words, capture_output=True, errors="replace", stdin=subprocess.DEVNULL, cwd="/", check=False
+        words,
+        capture_output=True,
+        errors="replace",
+        stdin=subprocess.DEVNULL,
+        cwd="/",
+        pass_fds=pass_fds,
+        check=False,
     )
     if done.returncode != 0:
         raise CommandError(f"{Path(words[0]).name} failed: {(done.stderr or done.stdout).strip()}")
@@ -121,10 +123,9 @@ def refuse_upgrade_source(data: Path, start_command: str) -> None:
 class Server:
     """A server that pg_ctl controls.  The directory is the one with postgresql.conf."""
 
-    def __init__(self, bindir: Path, directory: Path, *, is_new: bool) -> None:
+    def __init__(self, bindir: Path, directory: Path) -> None:
         self.bindir = bindir
         self.directory = directory
-        self.is_new = is_new
         self.data = Path(self.setting("data_directory"))
 
     def setting(self, name: str) -> str:
@@ -161,63 +162,3 @@ class DebianServer(Server):
     def control(self, action: str) -> None:
         with original_user():
             execute("pg_ctlcluster", self.directory.parent.name, self.directory.name, action)
-
-
-def open_directory(data: Path, given_bindir: Path | None) -> Server:
-    """Use the server in a data directory, and create it if there is none."""
-    if (data / "PG_VERSION").exists():
-        become(data.stat().st_uid)
-        refuse_upgrade_source(data, f"pg_ctl -D {data} -l {data}/server.log start")
-        version = (data / "PG_VERSION").read_text().strip()
-        return Server(find_bindir(given_bindir, version), data, is_new=False)
-    if data.exists() and any(data.iterdir()):
-        raise CommandError(f"{data} is neither empty nor a PostgreSQL data directory")
-    bindir = find_bindir(given_bindir, None)
-    data.mkdir(mode=0o700, parents=True, exist_ok=True)
-    if data.stat().st_uid == os.getuid() == 0:
-        try:
-            shutil.chown(data, "postgres", "postgres")
-        except LookupError as error:
-            raise CommandError(str(error), "Run this as the user who is to own it.") from None
-    become(data.stat().st_uid)
-    progress(f"creating a server in {data}")
-    # Where possible, build it aside: a killed initdb leaves what looks like a server.
-    can_rename = os.access(data.parent, os.W_OK) and not data.is_mount()
-    target = Path(tempfile.mkdtemp(".initdb", dir=data.parent)) if can_rename else data
-    execute(bindir / "initdb", *INITDB_OPTIONS, *LOCALE_OPTIONS, target)
-    if can_rename:
-        target.replace(data)
-        execute("sync", data.parent)
-    return Server(bindir, data, is_new=True)
-
-
-def open_server(data: Path | None, bindir: Path | None, port: int) -> Server:
-    """Open a data directory or, without one, the Debian cluster on a port; create it if needed."""
-    data = data and data.resolve()
-    # After pg_upgrade, the old and the new cluster can both have the port.
-    for cluster in sorted(debian_clusters(), key=lambda each: is_upgrade_source(each.data)):
-        version, name = cluster.version, cluster.name
-        if cluster.data.resolve() == data or (data is None and cluster.port == str(port)):
-            refuse_upgrade_source(cluster.data, f"pg_ctlcluster {version} {name} start")
-            # After the loss of its disk, a cluster still has its configuration in /etc.
-            if not (cluster.data / "PG_VERSION").exists():
-                open_directory(cluster.data, DEBIAN_ROOT / version / "bin")
-                for unused in ("postgresql.conf", "pg_hba.conf", "pg_ident.conf"):
-                    (cluster.data / unused).unlink()
-            return open_debian(version, name, is_new=False)
-    if data is not None:
-        return open_directory(data, bindir)
-    bindir = find_bindir(bindir, None)
-    if shutil.which("pg_lsclusters") is None or bindir.parent.parent != DEBIAN_ROOT:
-        raise CommandError("no data directory is given", "Use --pgdata.", Exit.USAGE)
-    version, name = bindir.parent.name, "store" if port == 5432 else f"store{port}"
-    progress(f"creating the server {version}/{name}")
-    execute("pg_createcluster", version, name, "-p", port, *LOCALE_OPTIONS, "--", *INITDB_OPTIONS)
-    return open_debian(version, name, is_new=True)
-
-
-def open_debian(version: str, name: str, *, is_new: bool) -> Server:
-    directory = debian_configuration_root() / version / name
-    bindir = find_bindir(DEBIAN_ROOT / version / "bin", version)
-    become(directory.stat().st_uid)
-    return DebianServer(bindir, directory, is_new=is_new)

@@ -24,14 +24,14 @@ from tempfile import NamedTemporaryFile
 from cryptography import x509
 from psycopg2.sql import SQL, Identifier
 
-from storectl import arguments, configuration, major_upgrade, pki, recording
+from storectl import arguments, configuration, creation, major_upgrade, pki, recording
 from storectl.bundle import DESCRIPTION, MEMBER_FILES, Bundle
 from storectl.cluster_id import succeeds
 from storectl.database import Session
 from storectl.enrollment import Enrollment
 from storectl.errors import CommandError, Exit
 from storectl.output import confirm, progress, report, wait_for, warn
-from storectl.server import Server, check_shell_safe, open_server
+from storectl.server import Server, check_shell_safe
 from storectl.supervisor import Supervisor
 
 
@@ -202,7 +202,7 @@ def run(options: Namespace) -> Exit:
     contents = {name: (source.directory / name).read_bytes() for name in MEMBER_FILES}
     if options.pgdata and not options.foreground:
         check_shell_safe(options.pgdata.resolve())
-    server = open_server(options.pgdata, options.bindir, source.member.port)
+    server = creation.open_server(options.pgdata, options.bindir, source.member.port)
     major_upgrade.prepare(server, source.name, options.upgraded_from)
     bundle = replace(source, directory=configuration.certificate_directory(server, source.name))
     installed_id = None
@@ -216,11 +216,12 @@ def run(options: Namespace) -> Exit:
     is_repeat = configuration.is_configured(server)
     if is_repeat and not pki.can_replace(bundle.directory, contents):
         confirm(options, "The CA differs. The member will reach only members with the new CA.")
-    if not is_repeat and not server.is_new:
+    if not is_repeat and not creation.is_new(server):
         confirm_adoption(server, bundle, options)
     if is_repeat and not options.foreground and server.is_running():
         confirm_restart(server, files, options)
     configuration.install(server, files)
+    creation.finish(server)
 
     if options.foreground:
         return Supervisor(server, bundle.database).run(lambda: enroll(server, bundle, options))

@@ -1,0 +1,151 @@
+"""Interrupted creation of a server.  Run by 465_interrupted_init.pl, in private namespaces."""
+
+import os
+import signal
+import subprocess
+import tempfile
+import time
+import unittest
+from pathlib import Path
+from unittest.mock import Mock, patch
+
+from storectl import creation, server
+from storectl.errors import CommandError
+
+(BINDIR,) = server.DEBIAN_ROOT.glob("*/bin")
+VERSION = BINDIR.parent.name
+
+
+def touch(directory, *names):
+    for name in names:
+        (directory / name).parent.mkdir(parents=True, exist_ok=True)
+        (directory / name).touch()
+
+
+class Machine(unittest.TestCase):
+    def setUp(self):
+        self.top = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.data = self.top / VERSION / "store5442"
+        self.etc = self.top / "etc" / VERSION / "store5442"
+        self.etc.parent.mkdir(parents=True)
+        (self.top / "createcluster.conf").write_text(
+            f"data_directory = '{self.top}/%v/%c'\nwaldir = '{self.top}/wal'\n"
+            "initdb_options = '--no-sync'\n"
+        )
+        roots = {"PG_CLUSTER_CONF_ROOT": f"{self.top}/etc", "PGSYSCONFDIR": str(self.top)}
+        self.enterContext(patch.dict(os.environ, roots))
+
+
+class Guards(Machine):
+    def assert_refused(self, pattern, data=None):
+        before = set(self.top.rglob("*"))
+        self.assertRaisesRegex(CommandError, pattern, creation.open_server, data, BINDIR, 5442)
+        self.assertEqual(set(self.top.rglob("*")), before)
+
+    def test_used_server_is_kept_despite_the_marker(self):
+        touch(self.data, "PG_VERSION", "base/1/1259")
+        self.etc.mkdir()
+        (self.etc / creation.MARKER).write_text(str(self.data))
+        for name in ("postmaster.opts", "backup_label", "notes", "base/16384", "base/5/16384"):
+            self.assertEqual(creation.unfinished_data(self.etc), self.data)
+            touch(self.data, name)
+            self.assert_refused("is not empty")
+            (self.data / name).unlink()
+
+    def test_root_deletes_as_the_owner(self):
+        touch(self.data, "PG_VERSION")
+        self.etc.mkdir()
+        (self.etc / creation.MARKER).write_text(str(self.data))
+        with patch.object(creation, "become", side_effect=CommandError("no owner")):
+            self.assert_refused("no owner")
+
+    def test_data_without_a_marker_is_kept(self):
+        touch(self.data, "PG_VERSION")
+        self.assert_refused("is not empty")
+
+    def test_configuration_without_a_marker_is_kept(self):
+        touch(self.etc, "pg_hba.conf")
+        self.assert_refused("configuration of another server")
+
+    def test_resumed_move_overwrites_nothing(self):
+        touch(self.data / creation.BUILT, "PG_VERSION", "pg_hba.conf")
+        touch(self.data, "pg_hba.conf")
+        self.assert_refused("neither empty", self.data)
+
+    def test_started_server_is_not_new(self):
+        (self.data / creation.BUILT).mkdir(parents=True)
+        self.assertTrue(creation.is_new(Mock(data=self.data)))
+        touch(self.data, "postmaster.opts")
+        self.assertFalse(creation.is_new(Mock(data=self.data)))
+
+
+class Interruptions(Machine):
+    def setUp(self):
+        super().setUp()
+        server.execute("storectl", "certs", "-d", self.top / "certs", "a=127.0.0.1:5442:5443")
+        self.init = ["storectl", "init", self.top / "certs/a", "--bindir", BINDIR]
+        stop = [BINDIR / "pg_ctl", "stop", "-m", "immediate", "-D", self.data]
+        self.addCleanup(subprocess.run, stop, capture_output=True)
+
+    def run_until(self, *patterns):
+        process = subprocess.Popen(self.init, start_new_session=True)
+        while not any(any(self.top.glob(pattern)) for pattern in patterns):
+            self.assertIsNone(process.poll())
+            time.sleep(0.002)
+        return process
+
+    def kill_at(self, *patterns):
+        with self.run_until(*patterns) as process:
+            os.killpg(process.pid, signal.SIGKILL)
+
+    def assert_repeatable(self):
+        self.assertIn('member "a" is ready', server.execute(*self.init))
+        self.assertEqual([*self.data.glob("storectl*"), *self.etc.glob("storectl*")], [])
+
+    def test_debian_cluster(self):
+        for name in ("PG_VERSION", "global/pg_control"):
+            self.kill_at(f"{VERSION}/*/{name}")
+        self.kill_at("etc/*/*/postgresql.conf")
+        self.assert_repeatable()
+        self.assertEqual([each.port for each in server.debian_clusters()], ["5442"])
+        self.assertEqual((self.data / "pg_wal").resolve(), self.top / "wal")
+
+    def test_directory_in_a_read_only_parent(self):
+        self.data.mkdir(parents=True)
+        self.data.parent.chmod(0o555)
+        self.init += ["-D", self.data]
+        self.kill_at(f"{VERSION}/*/*/global/pg_control", f"{VERSION}/*/global/pg_control")
+
+        # Each of these runs dies after one rename.
+        rename = Path.rename
+
+        def rename_and_die(source, target):
+            rename(source, target)
+            raise InterruptedError
+
+        with patch.object(Path, "rename", rename_and_die):
+            while not (self.data / "PG_VERSION").exists():
+                self.assertRaises(InterruptedError, creation.create_directory, self.data, BINDIR)
+        self.assert_repeatable()
+
+    def test_child_that_outlives_init_is_awaited(self):
+        programs = self.top / "bin"
+        programs.mkdir()
+        for name in ("postgres", "store-etcd"):
+            (programs / name).symlink_to(BINDIR / name)
+        (programs / "initdb").write_text(f"#!/bin/sh\ntouch {self.top}/began; exec sleep 600\n")
+        (programs / "initdb").chmod(0o755)
+        self.init += ["-D", self.data, "--bindir", programs]
+        with self.run_until("began") as first:
+            first.kill()
+        command = [*self.init, "--bindir", BINDIR]
+        with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as second:
+            line = second.stderr.readline()
+            os.killpg(first.pid, signal.SIGKILL)
+            rest = second.stderr.read()
+        self.assertIn("waiting for another process", line)
+        self.assertEqual(second.returncode, 0, rest)
+
+
+if __name__ == "__main__":
+    unittest.main()
