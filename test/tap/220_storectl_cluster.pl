@@ -254,7 +254,8 @@ crash('c');
 rmtree($data{c});
 ($port{c}, $etcd_port{c}) = ($port{d}, $etcd_port{d});
 StoreCluster::poll('a leader', sub { sql('b', 'SELECT store.barrier()') =~ /^\d+$/ });
-succeeds([ @admin, qw(member replace --yes), "c=$address{d}" ], 'replace on another machine');
+like(join(' ', Storectl::storectl(@admin, qw(member replace --yes), "c=$address{d}")),
+	qr/^0 .*recording the address c=\Q$address{d}\E$/ms, 'replace on another machine');
 succeeds(init('c'), 'init on that machine');
 serves_clients('c', 'after a move');
 is( join(' ', map { "$_->{name}:$_->{cluster_id}" } @{ healthy(qw(a b c)) }),

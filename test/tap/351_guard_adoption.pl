@@ -55,6 +55,7 @@ copy("$top/crt", "$server.crt") or die "copy: $!";
 
 $node->safe_psql('postgres', 'CREATE EXTENSION store');
 $node->safe_psql('postgres', 'SELECT store.barrier()');
-refuses($state, [@init], 1, qr/belongs to member "old"/, 'a member that was set up by hand');
+refuses($state, [@init], 1, qr/belongs to member "old".*DROP EXTENSION/s,
+	'a member that was set up by hand');
 
 done_testing();

@@ -250,6 +250,8 @@ def other_member_error(server: Server, owner: str, bundle: Bundle) -> CommandErr
         f' "storectl certs {bundle.name}=HOST:PORT:ETCD_PORT".'
         " If you use -D, name another directory."
     )
+    if not is_configured(server):
+        hint += " To discard its store, with all data and grants, run DROP EXTENSION store there."
     return CommandError(f'{server.data} belongs to member "{owner}", not "{bundle.name}"', hint)
 
 

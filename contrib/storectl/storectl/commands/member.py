@@ -28,7 +28,7 @@ from storectl.database import Session, connect, describe
 from storectl.enrollment import COPIED
 from storectl.errors import CommandError, Exit
 from storectl.member_list import Address, declare
-from storectl.output import confirm, printable, report, wait_for, warn
+from storectl.output import confirm, printable, progress, report, wait_for, warn
 
 
 def configure(parser: ArgumentParser) -> None:
@@ -184,6 +184,7 @@ class Change:
     def record(self, member: Member | None) -> None:
         """Record the member's new address, or its removal, in the bundles and on all members."""
         if self.authority and member:
+            progress(f"recording the address {member.entry}:{member.etcd_port}")
             issuing.issue(issuing.Request(self.authority, members=[member]))
         elif self.authority and self.listed:
             issuing.issue(issuing.Request(self.authority, forget=[self.name]))
