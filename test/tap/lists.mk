@@ -30,7 +30,8 @@ TAP_EXTRA = $(patsubst %,test/tap/%.pl, \
 	341_storectl_old_members 400_second_founding 401_retirement 410_storectl_status \
 	432_storectl_returning 440_history_survives 442_cutover_resumes 450_restore_resumed \
 	451_snapshot_files 460_upgrade_guards 463_outdated_upgrade 464_debian_layout 470_existing_ca \
-	471_ca_rotation 510_watch_failover 521_storectl_manifests 522_one_answer 531_api_faults \
+	471_ca_rotation 480_operator_torture \
+	510_watch_failover 521_storectl_manifests 522_one_answer 531_api_faults 570_undo_api \
 	541_mirror_faults 542_mirror_migration 571_undo_raw 580_flush_worker 584_packed_values \
 	585_all_disks_slow 590_watch_catch_up 592_large_deletion 594_deletion_fallbacks \
 	595_deletion_leases 596_grant_during_edit 601_release_check)
