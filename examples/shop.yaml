@@ -1,4 +1,4 @@
-# A small shop, to load with contrib/kubernetes/manifests.
+# A small shop, to load with storectl apply -f.
 apiVersion: v1
 kind: Namespace
 metadata:
