@@ -50,7 +50,8 @@ def timeline(*pairs, step=10, gaps=(), shows_noise=False, warnings=()):
         kind, name = (after or before)["kind"], (after or before)["metadata"]["name"]
         identity = Identity("/r", GROUPS.get(kind, ""), kind, "shop", name)
         event = "MODIFIED" if before and after else "ADDED" if after else "DELETED"
-        made.append(Write(START + timedelta(seconds=n * step), n, identity, event, before, after))
+        at = START + timedelta(seconds=n * step)
+        made.append(Write(at, n + 1, identity, event, before, after))
     collector.collect(made)
     lanes = report.arrange(Mock(rows=Mock(return_value=[])), collector)
     return report.Report(query, lanes, dict(collector.hidden), list(warnings))
