@@ -5,6 +5,7 @@ use warnings;
 
 use Borrowed qw(program);
 use FindBin;
+use JSON::PP;
 use PostgreSQL::Test::Utils;
 use Storectl qw(capture);
 use Test::More;
@@ -18,6 +19,16 @@ for my $unit (qw(store-backup.service store-backup.timer))
 	append_to_file("$top/$unit",
 		slurp_file("$contrib/systemd/$unit") =~ s{^ExecStart=}{$&$contrib/storectl/bin/}mr);
 	is(join('', capture('systemd-analyze', 'verify', "$top/$unit")), '0', "$unit is valid");
+}
+
+for my $unit (qw(store-backup.service store-mirror@.service))
+{
+	my (undef, $report) =
+	  capture(qw(systemd-analyze security --offline=true --json=short), "$contrib/systemd/$unit");
+	my %is_safe = map { $_->{json_field} => $_->{set} } @{ decode_json($report) };
+	my @required = qw(UserOrDynamicUser NoNewPrivileges PrivateTmp ProtectHome ProtectSystem);
+
+	is(join(' ', grep { !$is_safe{$_} } @required), '', "$unit is confined");
 }
 
 sub scenario
