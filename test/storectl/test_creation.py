@@ -43,10 +43,10 @@ class Guards(Machine):
         self.assertEqual(set(self.top.rglob("*")), before)
 
     def test_used_server_is_kept_despite_the_marker(self):
-        touch(self.data, "PG_VERSION", "base/1/1259")
+        touch(self.data, "PG_VERSION", "base/4/1259", "base/5/1259")
         self.etc.mkdir()
         (self.etc / creation.MARKER).write_text(str(self.data))
-        for name in ("postmaster.opts", "backup_label", "notes", "base/16384", "base/5/16384"):
+        for name in ("postmaster.opts", "backup_label", "notes", "base/16384", "base/5/13400"):
             self.assertEqual(creation.unfinished_data(self.etc), self.data)
             touch(self.data, name)
             self.assert_refused("is not empty")
@@ -74,9 +74,26 @@ class Guards(Machine):
 
     def test_started_server_is_not_new(self):
         (self.data / creation.BUILT).mkdir(parents=True)
-        self.assertTrue(creation.is_new(Mock(data=self.data)))
+        touch(self.data, "store-certs/ca.crt")
+        created = Mock(data=self.data, directory=self.data)
+        self.assertTrue(creation.is_new(created))
         touch(self.data, "postmaster.opts")
-        self.assertFalse(creation.is_new(Mock(data=self.data)))
+        self.assertFalse(creation.is_new(created))
+
+    def assert_configuration_kept(self, settings):
+        touch(self.data, "PG_VERSION")
+        touch(self.etc, "pg_hba.conf")
+        (self.etc / "postgresql.conf").write_text(settings)
+        (self.etc / creation.MARKER).write_text(str(self.data))
+        creation.discard_unfinished(self.etc)
+        self.assertEqual((self.etc / "postgresql.conf").read_text(), settings)
+
+    def test_completed_cluster_is_kept(self):
+        touch(self.etc, "environment")
+        self.assert_configuration_kept(f"data_directory = '{self.data}'\n")
+
+    def test_cluster_with_another_data_directory_is_kept(self):
+        self.assert_configuration_kept(f"data_directory = '{self.top}/own'\n")
 
 
 class Interruptions(Machine):
@@ -105,7 +122,8 @@ class Interruptions(Machine):
     def test_debian_cluster(self):
         for name in ("PG_VERSION", "global/pg_control"):
             self.kill_at(f"{VERSION}/*/{name}")
-        self.kill_at("etc/*/*/postgresql.conf")
+        for name in ("postgresql.conf", "environment"):
+            self.kill_at(f"etc/*/*/{name}")
         self.assert_repeatable()
         self.assertEqual([each.port for each in server.debian_clusters()], ["5442"])
         self.assertEqual((self.data / "pg_wal").resolve(), self.top / "wal")

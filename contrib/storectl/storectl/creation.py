@@ -33,30 +33,32 @@ from storectl.server import (
 INITDB_OPTIONS = ("--auth-local=peer", "--auth-host=scram-sha-256", "--data-checksums")
 LOCALE_OPTIONS = ("--encoding=UTF8", "--locale=C")
 CONFIGURATION_FILES = ("postgresql.conf", "pg_hba.conf", "pg_ident.conf")
-FIRST_USER_OID = 16384
+TEMPLATE1, TEMPLATE0, POSTGRES = "1", "4", "5"  # in the order in which initdb creates them
+SIGNS_OF_USE = ("postmaster.opts", "backup_label", "standby.signal")
 
 BUILDING = "storectl-initdb"  # the subdirectory in which initdb works
 BUILT = "storectl-new"  # its name afterwards; it stays, empty, until the server is configured
 MARKER = "storectl-creating"  # in Debian's configuration directory; names the data directory
-FILE_OF_INITDB = re.compile(
-    rf"PG_VERSION|base|global|pg_[a-z_]+|p[a-z_.]+\.conf|postmaster\.pid|{BUILT}"
-)
+FILE_OF_INITDB = re.compile(r"PG_VERSION|base|global|pg_[a-z_]+|p[a-z_.]+\.conf|postmaster\.pid")
 
 
 def names_in(directory: Path) -> set[str]:
     return set(os.listdir(directory)) if directory.exists() else set()
 
 
-def is_unused(data: Path) -> bool:
-    """Tell whether a directory has only what initdb writes.  A start adds postmaster.opts."""
-    paths = (path for pattern in ("base/*", "base/*/*") for path in data.glob(pattern))
-    has_objects = any(path.name.isdecimal() and int(path.name) >= FIRST_USER_OID for path in paths)
-    return not has_objects and all(map(FILE_OF_INITDB.fullmatch, names_in(data)))
+def has_objects(data: Path) -> bool:
+    """Compare with template0, because single-user mode assigns OIDs below 16384."""
+    databases = names_in(data / "base")
+    files = {path.name for path in data.glob("base/*/*") if path.name.isdecimal()}
+    has_tables = POSTGRES in databases and not files <= names_in(data / "base" / TEMPLATE0)
+    return has_tables or not databases <= {TEMPLATE1, TEMPLATE0, POSTGRES}
 
 
 def is_new(server: Server) -> bool:
-    """Tell whether this run, or an interrupted one, has created the server."""
-    return (server.data / BUILT).exists() and is_unused(server.data)
+    """Tell whether this run, or an interrupted one, has created the server, and it is unused."""
+    data = server.data
+    is_ours = (data / BUILT).exists() or (server.directory / MARKER).exists()
+    return is_ours and names_in(data).isdisjoint(SIGNS_OF_USE) and not has_objects(data)
 
 
 def finish(server: Server) -> None:
@@ -136,24 +138,32 @@ def open_directory(data: Path, given_bindir: Path | None) -> Server:
     return Server(find_bindir(given_bindir, version), data)
 
 
+def data_setting(path: Path) -> str | None:
+    with suppress(CommandError):
+        return execute("pg_conftool", "--short", path, "show", "data_directory")
+    return None
+
+
 def debian_data_directory(version: str, name: str) -> Path:
     """Return the directory that pg_createcluster will choose."""
     common = Path(os.environ.get("PGSYSCONFDIR") or "/etc/postgresql-common")
-    pattern = "/var/lib/postgresql/%v/%c"
-    with suppress(CommandError):
-        path = common / "createcluster.conf"
-        pattern = execute("pg_conftool", "--short", path, "show", "data_directory") or pattern
+    pattern = data_setting(common / "createcluster.conf") or "/var/lib/postgresql/%v/%c"
     values = {"%v": version, "%c": name, "%%": "%"}
     return Path("/", re.sub("%[vc%]", lambda match: values[match[0]], pattern))
 
 
 def unfinished_data(directory: Path) -> Path | None:
-    """Return the data directory of a Debian cluster that we began, and nobody has used."""
-    try:
-        data = Path(os.fsdecode((directory / MARKER).read_bytes()))
-        return data if data.is_absolute() and is_unused(data) else None
-    except (FileNotFoundError, PermissionError):
+    """Return the data directory of a Debian cluster that we began, and nobody has touched."""
+    # This is the last file that pg_createcluster writes, whoever has run it.
+    if (directory / "environment").exists():
         return None
+    with suppress(FileNotFoundError, PermissionError):
+        data = Path(os.fsdecode((directory / MARKER).read_bytes()))
+        is_in_place = Path(data_setting(directory / "postgresql.conf") or data) == data
+        is_unused = all(map(FILE_OF_INITDB.fullmatch, names_in(data))) and not has_objects(data)
+        if data.is_absolute() and is_in_place and is_unused:
+            return data
+    return None
 
 
 def empty_directory(directory: Path) -> None:
@@ -163,12 +173,6 @@ def empty_directory(directory: Path) -> None:
             shutil.rmtree(path)
         else:
             path.unlink()
-
-
-def remove_marker(directory: Path, data: Path) -> None:
-    execute("sync", "--file-system", *filter(Path.exists, (directory, data)))
-    (directory / MARKER).unlink()
-    sync_directory(directory)
 
 
 def discard_unfinished(directory: Path) -> None:
@@ -182,15 +186,17 @@ def discard_unfinished(directory: Path) -> None:
                 (directory / name).unlink(missing_ok=True)
             empty_directory(data / "pg_wal")  # a link, if createcluster.conf sets waldir
             empty_directory(data)
-            remove_marker(directory, data)
+            execute("sync", "--file-system", *filter(Path.exists, (directory, data)))
+            (directory / MARKER).unlink()
     os.setresuid(*caller)
 
 
 def check_vacant(directory: Path, data: Path) -> None:
-    hint = "Move it aside if you do not need it, or name a data directory with -D."
     if not names_in(directory).isdisjoint(CONFIGURATION_FILES):
+        hint = "Rename that server with pg_renamecluster, or use -D with a new directory."
         raise CommandError(f"{directory} has the configuration of another server", hint)
     if names_in(data):
+        hint = "Restore its configuration, move it aside, or use -D with a new directory."
         raise CommandError(f"{data} is not empty, and has no configuration in {directory}", hint)
 
 
@@ -214,8 +220,7 @@ def create_debian(version: str, name: str, port: int) -> None:
         progress(f"creating the server {version}/{name}")
         with original_user():
             execute(*command, "--", *INITDB_OPTIONS, pass_fds=(lock,))
-        (data / BUILT).mkdir(mode=0o700)
-        remove_marker(directory, data)
+        execute("sync", "--file-system", directory)
 
 
 def open_debian(version: str, name: str) -> Server:
