@@ -6,6 +6,7 @@ import subprocess
 import tempfile
 import time
 import unittest
+from contextlib import chdir
 from pathlib import Path
 from unittest.mock import Mock, patch
 
@@ -46,7 +47,7 @@ class Guards(Machine):
         touch(self.data, "PG_VERSION", "base/4/1259", "base/5/1259")
         self.etc.mkdir()
         (self.etc / creation.MARKER).write_text(str(self.data))
-        for name in ("postmaster.opts", "backup_label", "notes", "base/16384", "base/5/13400"):
+        for name in ("postmaster.opts", "backup_label", "pg_backup", "base/16384", "base/5/13400"):
             self.assertEqual(creation.unfinished_data(self.etc), self.data)
             touch(self.data, name)
             self.assert_refused("is not empty")
@@ -77,8 +78,25 @@ class Guards(Machine):
         touch(self.data, "store-certs/ca.crt")
         created = Mock(data=self.data, directory=self.data)
         self.assertTrue(creation.is_new(created))
-        touch(self.data, "postmaster.opts")
-        self.assertFalse(creation.is_new(created))
+        for name in ("postmaster.opts", "base/16384"):
+            touch(self.data, name)
+            self.assertFalse(creation.is_new(created))
+            (self.data / name).unlink()
+
+    def test_interrupted_cleanup_is_repeated(self):
+        touch(self.data, "base/1/1259", "base/4/1259", "base/5/1259")
+        self.etc.mkdir()
+        (self.etc / creation.MARKER).write_text(str(self.data))
+
+        def die_in_template0(directory):
+            if directory == self.data:
+                (directory / "base/4/1259").unlink()
+                raise InterruptedError
+
+        with patch.object(creation, "empty_directory", die_in_template0):
+            self.assertRaises(InterruptedError, creation.discard_unfinished, self.etc)
+        creation.discard_unfinished(self.etc)
+        self.assertEqual(os.listdir(self.data), [])
 
     def assert_configuration_kept(self, settings):
         touch(self.data, "PG_VERSION")
@@ -94,6 +112,36 @@ class Guards(Machine):
 
     def test_cluster_with_another_data_directory_is_kept(self):
         self.assert_configuration_kept(f"data_directory = '{self.top}/own'\n")
+
+    def test_configuration_with_a_syntax_error_is_kept(self):
+        touch(self.etc, "pg_hba.conf")
+        (self.etc / "postgresql.conf").write_text(f"data_directory = '{self.top}/own\n")
+        (self.etc / creation.MARKER).write_text(str(self.data))
+        self.assert_refused("invalid line 1")
+
+    def test_empty_marker_does_not_name_the_working_directory(self):
+        touch(self.data, "PG_VERSION")
+        touch(self.etc, creation.MARKER)
+        with chdir(self.data):
+            self.assert_refused("is not empty")
+
+    def test_cleanup_follows_no_link(self):
+        touch(self.top, "own/file")
+        touch(self.data, "PG_VERSION")
+        (self.data / "pg_stat").symlink_to(self.top / "own")
+        creation.empty_directory(self.data)
+        self.assertEqual((os.listdir(self.data), os.listdir(self.top / "own")), ([], ["file"]))
+
+    def test_server_of_a_concurrent_run_is_not_marked(self):
+        locked = creation.locked
+
+        def lose_the_race(directory):
+            touch(self.data, "PG_VERSION")
+            return locked(directory)
+
+        with patch.object(creation, "locked", lose_the_race):
+            self.assertRaises(CommandError, creation.open_server, None, BINDIR, 5442)
+        self.assertEqual(os.listdir(self.etc), [])
 
 
 class Interruptions(Machine):

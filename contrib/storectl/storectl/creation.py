@@ -39,7 +39,9 @@ SIGNS_OF_USE = ("postmaster.opts", "backup_label", "standby.signal")
 BUILDING = "storectl-initdb"  # the subdirectory in which initdb works
 BUILT = "storectl-new"  # its name afterwards; it stays, empty, until the server is configured
 MARKER = "storectl-creating"  # in Debian's configuration directory; names the data directory
-FILE_OF_INITDB = re.compile(r"PG_VERSION|base|global|pg_[a-z_]+|p[a-z_.]+\.conf|postmaster\.pid")
+FILES_OF_INITDB = """PG_VERSION base global pg_commit_ts pg_dynshmem pg_logical pg_multixact
+    pg_notify pg_replslot pg_serial pg_snapshots pg_stat pg_stat_tmp pg_subtrans pg_tblspc
+    pg_twophase pg_wal pg_xact postgresql.auto.conf postmaster.pid""".split()
 
 
 def names_in(directory: Path) -> set[str]:
@@ -139,9 +141,10 @@ def open_directory(data: Path, given_bindir: Path | None) -> Server:
 
 
 def data_setting(path: Path) -> str | None:
-    with suppress(CommandError):
-        return execute("pg_conftool", "--short", path, "show", "data_directory")
-    return None
+    """Read data_directory as Debian's tools do, with includes; a syntax error is an error."""
+    show = ("pg_conftool", "--short", path, "show")
+    is_set = re.search("^data_directory = ", execute(*show, "all"), re.MULTILINE)
+    return execute(*show, "data_directory") if is_set else None
 
 
 def debian_data_directory(version: str, name: str) -> Path:
@@ -160,8 +163,8 @@ def unfinished_data(directory: Path) -> Path | None:
     with suppress(FileNotFoundError, PermissionError):
         data = Path(os.fsdecode((directory / MARKER).read_bytes()))
         is_in_place = Path(data_setting(directory / "postgresql.conf") or data) == data
-        is_unused = all(map(FILE_OF_INITDB.fullmatch, names_in(data))) and not has_objects(data)
-        if data.is_absolute() and is_in_place and is_unused:
+        is_unused = names_in(data) <= {*FILES_OF_INITDB, *CONFIGURATION_FILES}
+        if data.is_absolute() and is_in_place and is_unused and not has_objects(data):
             return data
     return None
 
@@ -185,6 +188,9 @@ def discard_unfinished(directory: Path) -> None:
             for name in CONFIGURATION_FILES:
                 (directory / name).unlink(missing_ok=True)
             empty_directory(data / "pg_wal")  # a link, if createcluster.conf sets waldir
+            # Without template0, has_objects() would take this database for a user's.
+            with suppress(FileNotFoundError):
+                shutil.rmtree(data / "base" / POSTGRES)
             empty_directory(data)
             execute("sync", "--file-system", *filter(Path.exists, (directory, data)))
             (directory / MARKER).unlink()
