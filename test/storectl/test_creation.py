@@ -10,7 +10,7 @@ from contextlib import chdir
 from pathlib import Path
 from unittest.mock import Mock, patch
 
-from storectl import creation, server
+from storectl import creation, server, unfinished
 from storectl.errors import CommandError
 
 (BINDIR,) = server.DEBIAN_ROOT.glob("*/bin")
@@ -23,6 +23,10 @@ def touch(directory, *names):
         (directory / name).touch()
 
 
+def open_server(data):
+    return creation.open_server(data, BINDIR, 5442, Mock(side_effect=CommandError("not confirmed")))
+
+
 class Machine(unittest.TestCase):
     def setUp(self):
         self.top = Path(self.enterContext(tempfile.TemporaryDirectory()))
@@ -31,8 +35,9 @@ class Machine(unittest.TestCase):
         self.etc.parent.mkdir(parents=True)
         (self.top / "createcluster.conf").write_text(
             f"data_directory = '{self.top}/%v/%c'\nwaldir = '{self.top}/wal'\n"
-            "initdb_options = '--no-sync'\n"
+            "initdb_options = '--no-sync'\nwork_mem = 7MB\n"
         )
+        (self.top / "environment").write_text("SITE = '%c'\n")
         roots = {"PG_CLUSTER_CONF_ROOT": f"{self.top}/etc", "PGSYSCONFDIR": str(self.top)}
         self.enterContext(patch.dict(os.environ, roots))
 
@@ -40,24 +45,26 @@ class Machine(unittest.TestCase):
 class Guards(Machine):
     def assert_refused(self, pattern, data=None):
         before = set(self.top.rglob("*"))
-        self.assertRaisesRegex(CommandError, pattern, creation.open_server, data, BINDIR, 5442)
+        self.assertRaisesRegex(CommandError, pattern, open_server, data)
         self.assertEqual(set(self.top.rglob("*")), before)
 
     def test_used_server_is_kept_despite_the_marker(self):
         touch(self.data, "PG_VERSION", "base/4/1259", "base/5/1259")
         self.etc.mkdir()
-        (self.etc / creation.MARKER).write_text(str(self.data))
-        for name in ("postmaster.opts", "backup_label", "pg_backup", "base/16384", "base/5/13400"):
-            self.assertEqual(creation.unfinished_data(self.etc), self.data)
+        (self.etc / unfinished.MARKER).write_text(str(self.data))
+        files = "postmaster.opts backup_label pg_backup base/16384 base/5/13400 pg_wal/archive"
+        for name in files.split():
+            self.assertTrue(unfinished.is_untouched(self.etc, self.data))
             touch(self.data, name)
-            self.assert_refused("is not empty")
+            self.assert_refused("was interrupted")
+            self.assert_refused("was interrupted", self.data)
             (self.data / name).unlink()
 
     def test_root_deletes_as_the_owner(self):
         touch(self.data, "PG_VERSION")
         self.etc.mkdir()
-        (self.etc / creation.MARKER).write_text(str(self.data))
-        with patch.object(creation, "become", side_effect=CommandError("no owner")):
+        (self.etc / unfinished.MARKER).write_text(str(self.data))
+        with patch.object(unfinished, "become", side_effect=CommandError("no owner")):
             self.assert_refused("no owner")
 
     def test_data_without_a_marker_is_kept(self):
@@ -86,28 +93,53 @@ class Guards(Machine):
     def test_interrupted_cleanup_is_repeated(self):
         touch(self.data, "base/1/1259", "base/4/1259", "base/5/1259")
         self.etc.mkdir()
-        (self.etc / creation.MARKER).write_text(str(self.data))
+        (self.etc / unfinished.MARKER).write_text(str(self.data))
 
         def die_in_template0(directory):
             if directory == self.data:
                 (directory / "base/4/1259").unlink()
                 raise InterruptedError
 
-        with patch.object(creation, "empty_directory", die_in_template0):
-            self.assertRaises(InterruptedError, creation.discard_unfinished, self.etc)
-        creation.discard_unfinished(self.etc)
+        with patch.object(unfinished, "empty_directory", die_in_template0):
+            self.assertRaises(InterruptedError, unfinished.discard, self.etc)
+        unfinished.discard(self.etc)
         self.assertEqual(os.listdir(self.data), [])
 
     def assert_configuration_kept(self, settings):
         touch(self.data, "PG_VERSION")
         touch(self.etc, "pg_hba.conf")
         (self.etc / "postgresql.conf").write_text(settings)
-        (self.etc / creation.MARKER).write_text(str(self.data))
-        creation.discard_unfinished(self.etc)
+        (self.etc / unfinished.MARKER).write_text(str(self.data))
+        unfinished.discard(self.etc)
         self.assertEqual((self.etc / "postgresql.conf").read_text(), settings)
 
-    def test_completed_cluster_is_kept(self):
-        touch(self.etc, "environment")
+    def add_other_cluster(self):
+        other = self.etc.with_name("main")
+        other.mkdir()
+        (other / "postgresql.conf").write_text(
+            f"data_directory = '{self.data}/'\nport = 5442\nunix_socket_directories = '{other}'\n"
+        )
+
+    def test_data_of_another_cluster_is_kept(self):
+        self.add_other_cluster()
+        self.assert_configuration_kept("")
+
+    def test_missing_volume_is_replaced_only_with_consent(self):
+        self.add_other_cluster()
+        self.assert_refused("not confirmed")
+
+    def test_configuration_is_set_aside_each_time(self):
+        self.etc.mkdir()
+        for text in ("# one", "# two"):
+            (self.etc / unfinished.MARKER).write_text(str(self.data))
+            (self.etc / "pg_hba.conf").write_text(text)
+            self.assertIsNone(unfinished.discard(self.etc))
+        texts = {path.read_text() for path in self.etc.glob("unfinished-*/pg_hba.conf")}
+        self.assertEqual(texts, {"# one", "# two"})
+
+    def test_cluster_created_by_hand_is_kept(self):
+        self.etc.mkdir()
+        (self.etc / "environment").write_text("# variables\n")
         self.assert_configuration_kept(f"data_directory = '{self.data}'\n")
 
     def test_cluster_with_another_data_directory_is_kept(self):
@@ -116,12 +148,12 @@ class Guards(Machine):
     def test_configuration_with_a_syntax_error_is_kept(self):
         touch(self.etc, "pg_hba.conf")
         (self.etc / "postgresql.conf").write_text(f"data_directory = '{self.top}/own\n")
-        (self.etc / creation.MARKER).write_text(str(self.data))
+        (self.etc / unfinished.MARKER).write_text(str(self.data))
         self.assert_refused("invalid line 1")
 
     def test_empty_marker_does_not_name_the_working_directory(self):
         touch(self.data, "PG_VERSION")
-        touch(self.etc, creation.MARKER)
+        touch(self.etc, unfinished.MARKER)
         with chdir(self.data):
             self.assert_refused("is not empty")
 
@@ -129,7 +161,7 @@ class Guards(Machine):
         touch(self.top, "own/file")
         touch(self.data, "PG_VERSION")
         (self.data / "pg_stat").symlink_to(self.top / "own")
-        creation.empty_directory(self.data)
+        unfinished.empty_directory(self.data)
         self.assertEqual((os.listdir(self.data), os.listdir(self.top / "own")), ([], ["file"]))
 
     def test_server_of_a_concurrent_run_is_not_marked(self):
@@ -140,7 +172,7 @@ class Guards(Machine):
             return locked(directory)
 
         with patch.object(creation, "locked", lose_the_race):
-            self.assertRaises(CommandError, creation.open_server, None, BINDIR, 5442)
+            self.assertRaises(CommandError, open_server, None)
         self.assertEqual(os.listdir(self.etc), [])
 
 
@@ -172,7 +204,12 @@ class Interruptions(Machine):
             self.kill_at(f"{VERSION}/*/{name}")
         for name in ("postgresql.conf", "environment"):
             self.kill_at(f"etc/*/*/{name}")
+        # A cluster that is complete but not yet configured is used as it is.
+        open_server(None)
+        touch(self.data, "notes")
         self.assert_repeatable()
+        self.assertIn("\nwork_mem = 7MB", (self.etc / "postgresql.conf").read_text())
+        self.assertIn("\nSITE = 'store5442'", (self.etc / "environment").read_text())
         self.assertEqual([each.port for each in server.debian_clusters()], ["5442"])
         self.assertEqual((self.data / "pg_wal").resolve(), self.top / "wal")
 

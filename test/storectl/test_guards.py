@@ -190,11 +190,11 @@ class Guards(unittest.TestCase):
             with patch.multiple(
                 creation,
                 debian_clusters=lambda: [cluster],
-                discard_unfinished=Mock(),
+                unfinished=Mock(discard=lambda _: None),
                 create_directory=Mock(),
                 open_debian=Mock(),
             ):
-                creation.open_server(None, None, 5432)
+                creation.open_server(None, None, 5432, Mock())
             self.assertEqual({path.name for path in Path(directory).iterdir()}, names)
 
     def test_member_of_another_cluster_is_not_reported_ready(self):

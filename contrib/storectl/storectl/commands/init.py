@@ -18,6 +18,7 @@ import re
 from argparse import ArgumentParser, ArgumentTypeError, Namespace
 from dataclasses import replace
 from datetime import datetime
+from functools import partial
 from pathlib import Path
 from tempfile import NamedTemporaryFile
 
@@ -202,7 +203,9 @@ def run(options: Namespace) -> Exit:
     contents = {name: (source.directory / name).read_bytes() for name in MEMBER_FILES}
     if options.pgdata and not options.foreground:
         check_shell_safe(options.pgdata.resolve())
-    server = creation.open_server(options.pgdata, options.bindir, source.member.port)
+    server = creation.open_server(
+        options.pgdata, options.bindir, source.member.port, partial(confirm, options)
+    )
     major_upgrade.prepare(server, source.name, options.upgraded_from)
     bundle = replace(source, directory=configuration.certificate_directory(server, source.name))
     installed_id = None
