@@ -63,13 +63,18 @@ sql($one, 'SELECT store.put(' . StoreCluster::configmap('old', 1) . ')');
 sql($two, 'SELECT store.barrier()');
 my $both = sql($one, $MEMBERSHIP);
 
-# The founder loses its data.  The other member has no quorum, so it cannot be replaced.
+# The founder loses its data.  The other member has no quorum, so it cannot be replaced.  If it
+# is still the leader, the first attempt to join lasts for its request timeout.
+configure($two, 'store.request_timeout', '2s');
 my $token = sql($one, "BEGIN; $RECREATE; SELECT cluster_id FROM store.raft_state; COMMIT");
 await($one, 'an attempt to join', qq{SELECT r.cluster_id <> '$token' OR state = 'leader'
-	OR problem ~ 'could not find a cluster' FROM store.status, store.raft_state AS r});
+	OR problem ~ 'not (find|found) a cluster' FROM store.status, store.raft_state AS r});
+unlike(sql($one, 'SELECT problem FROM store.status'),
+	qr/cannot\ found/x, 'the founder asks for no pledge while another node has data');
 is(sql($one, 'SELECT cluster_id FROM store.raft_state'),
 	$token, 'the founder does not found again while another node has data');
 like(outcome($one, $GET), qr/\ARS503.*not\ joined/x, 'the empty founder serves nothing');
+configure($two, 'store.request_timeout', '1min');
 is(sql($two, $GET), 't', 'the other node keeps its data');
 
 my @pledge = ($one, membership => $both);
