@@ -149,5 +149,27 @@ $_->{run}->finish for @writes;
 is(${ $writes[0]{output} }, "Patched\n", 'a write in the log outlasts its raft worker');
 is($successor->safe_psql('postgres', $LENGTH), '2', 'and is not proposed again');
 
+# The leader has taken the patch, but the follower cannot apply it, and so sends it again.
+# The padding tells it from other messages.  A later write follows it on the connection.
+my $SENT = q{(SELECT sent_bytes FROM store.stat_peers WHERE name = '} . $leader->name . q{')};
+
+@writes = ();
+$cluster->set_election_timeout('3s', $follower);
+$term = $cluster->term;
+$holder->query_safe(q{BEGIN; SET LOCAL allow_system_table_mods = on;
+	SELECT FROM store.resources WHERE kind = 'Ledger' FOR UPDATE});
+my $sent = $follower->safe_psql('postgres', "SELECT $SENT");
+begin_write($follower, q{patch('Ledger', 'one', '[{"op": "add", "path": "/entries/-", "value": 1}]'
+	|| jsonb_build_object('op', 'add', 'path', '/padding', 'value', repeat('x', 200000)),
+	type => 'json', api_version => 'v1')});
+ok($follower->poll_query_until('postgres', "SELECT $SENT > $sent + 2 * 200000"),
+	'a write without an answer is sent again');
+ok(write_behind('repeated'), 'a later write is applied');
+is($successor->safe_psql('postgres', $LENGTH), '3', 'the leader ignores the repetition');
+$holder->query_safe('COMMIT');
+$_->{run}->finish for @writes;
+is(${ $writes[0]{output} }, "Patched\n", 'and the write is answered');
+is($cluster->term, $term, 'in the same term');
+
 $_->quit for $locker, $holder;
 done_testing();
