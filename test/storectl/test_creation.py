@@ -60,6 +60,13 @@ class Guards(Machine):
             self.assert_refused("was interrupted", self.data)
             (self.data / name).unlink()
 
+    def test_unreadable_server_is_kept(self):
+        touch(self.data, "PG_VERSION", "base/16384", f"pg_wal/{1:024X}")
+        touch(self.etc, "pg_hba.conf")
+        (self.etc / unfinished.MARKER).write_text(str(self.data))
+        (self.data / "base").chmod(0o300)
+        self.assert_refused("was interrupted")
+
     def test_root_deletes_as_the_owner(self):
         touch(self.data, "PG_VERSION")
         self.etc.mkdir()
@@ -198,6 +205,18 @@ class Interruptions(Machine):
     def assert_repeatable(self):
         self.assertIn('member "a" is ready', server.execute(*self.init))
         self.assertEqual([*self.data.glob("storectl*"), *self.etc.glob("storectl*")], [])
+
+    def test_cluster_is_recognized_until_its_marker_is_emptied(self):
+        run_createcluster = creation.run_createcluster
+
+        def create_and_die(command, lock):
+            run_createcluster(command, lock)
+            raise InterruptedError
+
+        with patch.object(creation, "run_createcluster", create_and_die):
+            self.assertRaises(InterruptedError, open_server, None)
+        self.assertIsNone(unfinished.discard(self.etc))
+        self.assertEqual(os.listdir(self.data), [])
 
     def test_debian_cluster(self):
         for name in ("PG_VERSION", "global/pg_control"):
