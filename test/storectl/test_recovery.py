@@ -2,6 +2,7 @@
 
 import os
 import random
+import re
 import tempfile
 import unittest
 from argparse import Namespace
@@ -166,6 +167,67 @@ class Choice(unittest.TestCase):
                 self.assertTrue(loss, case)
             if not loss.doubt:
                 self.assertEqual(set(loss.indexes), lost & other.data.times.keys(), case)
+
+
+class Records(unittest.TestCase):
+    def member(self, name, history, applied, base):
+        """history has a time and a new quota for each write, or None for a write of a key."""
+        each = node(name, [time for time, _ in history], applied=applied, base=base)
+        data = each.data
+        data.chain = hash(tuple(history[:applied]))
+        data.digests[writes.QUOTA] = self.quota(history[:applied])
+        data.unapplied = set(range(applied + 1, len(history) + 1))
+        for index, (_, quota) in enumerate(history, 1):
+            if quota and index <= base:
+                del data.times[index]
+            elif quota or index > applied:
+                data.logged[index] = writes.QUOTA if quota else "etcd put"
+        return each
+
+    def quota(self, history):
+        return next((quota for _, quota in reversed(history) if quota), None)
+
+    def test_no_lost_quota_goes_unreported(self):
+        rng = random.Random(SEED)
+        for _ in range(ROUNDS):
+            common, own, missed = (
+                [(start + i, rng.choice([None, 1, 2])) for i in range(rng.randrange(4))]
+                for start in (1, 100, 200)
+            )
+            nodes = []
+            for name, history in ("a", common + own), ("b", common + missed):
+                applied = rng.choice([len(history), rng.randint(0, len(history))])
+                nodes.append(self.member(name, history, applied, rng.randint(0, applied)))
+            loss, case = plan.loss(*nodes), [each.data for each in nodes]
+            self.assertTrue(all(index > len(common) for index in loss.indexes), case)
+            if self.quota(missed) not in (None, self.quota(common + own)):
+                self.assertTrue(loss, case)
+
+    def test_unreadable_tables_equal_nothing(self):
+        self.assertFalse(writes.equal_tables(writes.Writes(errors=["bad page"]), writes.Writes()))
+
+    def test_position(self):
+        row, data = {"index": 9, "floor": 2, "chain": -7, "base": 5}, writes.Writes()
+        writes.read_position(Mock(rows=lambda _: [row]), data)
+        self.assertEqual(data, writes.Writes(applied=9, floor=2, chain=-7, base=5))
+
+    def test_keys_of_a_revoked_lease_are_lost(self):
+        other = node("b", [1, 2], logged={2: writes.LEASE})
+        writes.read_history(Mock(rows=lambda _: [{"index": 2, "time": 2}]), other.data)
+        self.assertEqual(plan.loss(node("a", [1]), other).indexes, [2])
+
+    def test_every_method_is_classified(self):
+        header = Path(__file__).parents[2] / "src/storage/key_request.h"
+        methods = re.findall(r"^\tKEY_(\w+) = (\d+)", header.read_text(), re.MULTILINE)
+        known = {*writes.KEY_WRITES, *writes.WITHOUT_HISTORY, writes.RECORD}
+        ignored = {name for name, number in methods if int(number) not in known}
+        self.assertEqual(ignored, {"COMPACT", "LEASE_EXPIRE", "RANGE"})
+
+    def test_mirrors_crowd_out_no_loss(self):
+        names = [f"store/mirror:/p/{n}" for n in range(recover.NAMES_SHOWN)] + ["/key", "quota"]
+        lost = [{"names": names, "applied": True, "tables": ["b"]}]
+        text = recover.format_choice({"from": "a", "lost": lost, "doubts": []})
+        self.assertRegex(text, "writes\n +quota: .*\n +/key: ")
 
 
 @patch("time.sleep", Mock())
@@ -429,9 +491,11 @@ class Fuzzing(unittest.TestCase):
         sql = writes.HEADER.pack(1, 7, 0, 0, 0, 0, 0, 0) + b"\0v1\0Pod\0shop\0web\0"
         put = writes.HEADER.pack(writes.KEYS, 7, 0, 0, 0, 0, 0, 1) + bytes(12) + b"\n\x03key"
         self.assertEqual([*map(writes.unapplied_name, (sql, put))], ["shop/web (Pod)", "key"])
+        quota = writes.HEADER.pack(writes.KEYS, 7, 0, 0, 0, 0, 0, writes.RECORD) + bytes(12)
+        quota += writes.QUOTA_SECTION
         for _ in range(ROUNDS):
-            entry, found = corrupt(rng, rng.choice([sql, put])), node("a", [], applied=0)
-            row = {"index": 1, "header": entry[: writes.HEADER.size], "data": entry}
+            entry, found = corrupt(rng, rng.choice([sql, put, quota])), node("a", [], applied=0)
+            row = {"index": 1, "header": entry, "data": entry}
             found.session.rows = lambda query, *_, row=row: [] if "array_agg" in query else [row]
             writes.read_log(found.session, found.data)
             self.assertIsInstance(writes.names(found.session, found.data, {1})[1][0], str)

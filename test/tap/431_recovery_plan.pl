@@ -16,7 +16,7 @@ local $ENV{STORE_SEED} = $ENV{STORE_SEED} // int(rand(1_000_000));
 local $ENV{CA_DIRECTORY} = PostgreSQL::Test::Utils::tempdir;
 
 succeeds([ 'certs', '-d', $ENV{CA_DIRECTORY}, 'a=127.0.0.1' ], 'a CA to corrupt');
-for my $group (qw(Choice Waiting Neighbors Backups Directory Fuzzing))
+for my $group (qw(Choice Records Waiting Neighbors Backups Directory Fuzzing))
 {
 	my ($status, undef, $err) =
 	  capture('/usr/bin/python3', '-B', "$top/test/storectl/test_recovery.py", $group);

@@ -40,6 +40,7 @@ from storectl.recovery.survey import Node, Survey
 
 HEADER = ("NAME", "ADDRESS", "CLUSTER", "STATE", "LAST INDEX", "TERM", "LAST WRITE")
 NAMES_SHOWN = 20
+MIRROR_RECORDS = "store/mirror:"  # as in storectl.etcd, which needs gRPC
 RESCUE = 'see "Rescue discarded writes" in disaster-recovery.md'
 # A member repeats a failed check of the others within 10 s; see src/admin/member_check.c.
 SETTLING_SECONDS = 30
@@ -92,6 +93,11 @@ def whereabouts(write: Row) -> str:
     return f"only in the log of {' and '.join(write['logs'])}"
 
 
+def prominence(name: str) -> tuple[bool, bool]:
+    """Sort first what no history can show later, and last the bookkeeping of mirrors."""
+    return name not in writes.TABLES, name.startswith(MIRROR_RECORDS)
+
+
 def format_choice(choice: Row) -> str:
     lost = choice["lost"]
     applied = sum(row["applied"] for row in lost)
@@ -99,7 +105,7 @@ def format_choice(choice: Row) -> str:
     if not (lost or choice["doubts"]):
         text = "loses nothing that a reachable member has"
     latest = {name: row for row in lost for name in row["names"]}
-    names = [f"{name}: {whereabouts(row)}" for name, row in latest.items()]
+    names = [f"{name}: {whereabouts(latest[name])}" for name in sorted(latest, key=prominence)]
     lines = [f"--from {choice['from']} {text}", *names[:NAMES_SHOWN]]
     if len(names) > NAMES_SHOWN:
         lines.append(f"and {len(names) - NAMES_SHOWN} more; --json lists all")

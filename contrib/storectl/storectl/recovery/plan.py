@@ -36,7 +36,7 @@ def loss(source: Node, node: Node) -> writes.Loss:
     if node.cluster_id == source.cluster_id:
         reach = source.last_index
     elif succeeds(str(source.cluster_id), node.cluster_id):
-        reach = max((index for index in kept.times if index <= node.last_index), default=0)
+        reach = kept.inherited(node.last_index)
     is_sound = not (source.has_problem("is damaged") or kept.errors)
     result = writes.compare(kept, node.data, reach, applies_log=is_sound)
     if source.corruption:

@@ -2,9 +2,13 @@
 
 A write is identified by its log index and its proposer's time, which the log and the history
 both record.  Index and term would not do: members whose disks were rolled back reuse terms.
+
+Leases, users, roles and quotas have no history.  Where a log no longer shows their changes,
+only equal digests of their tables prove that none is lost.
 """
 
 import struct
+import sys
 from dataclasses import dataclass, field
 
 import psycopg2
@@ -17,7 +21,7 @@ POSITION = """
     FROM (TABLE store.raft_applied_0 UNION ALL TABLE store.raft_applied_1) AS applied
     ORDER BY index DESC LIMIT 1
 """
-HEADERS = f"SELECT index, substr(data, 1, 88) AS header FROM ({LOG}) AS log WHERE kind = 1"
+HEADERS = f"SELECT index, substr(data, 1, 112) AS header FROM ({LOG}) AS log WHERE kind = 1"
 # Rows that changed before the history begins are all that is left of those writes.
 CHANGES = """
     SELECT index, ((extract(epoch FROM at) - 946684800) * 1000000)::bigint AS time,
@@ -30,12 +34,30 @@ CHANGES = """
     ) AS change (index, at, kind, namespace, name, key)
 """
 
+LEASE, AUTH, QUOTA = "etcd lease", "etcd user or role", "quota"
+TABLES = {LEASE, AUTH, QUOTA}
+LEASE_DIGEST = "SELECT sum(hashtextextended((id, ttl, role)::text, 0)) FROM store.leases"
+# These are the records that a new cluster inherits; see src/storage/cluster_data.h.
+RECORD_DIGESTS = """
+    SELECT section = 'auth.quota' AS is_quota,
+        sum(hashtextextended((section, encode(name, 'hex'), encode(value, 'hex'))::text, 0))
+    FROM store.cluster_data WHERE section ^@ 'auth.' GROUP BY 1
+"""
+# HistoryJump in src/storage/history_jump.h.
+JUMPS = """
+    SELECT name AS base, substr(value, 1, 8) AS last FROM store.cluster_data
+    WHERE section = 'history.jumps'
+"""
+
 # Operation, time, key lengths and argument of CommandHeader in src/protocol/command.c.
 HEADER = struct.Struct("=xB22xq30x5Hq8x")
+# Seven empty strings, padding and a length precede the request of a KEYS command.
+REQUEST_OFFSET = HEADER.size + 12
 TRANSACTION, COMPACT, KEYS = 6, 7, 9
 # KeyMethod in src/storage/key_request.h.  Compaction, expiry and alarms add no data.
-KEY_WRITES = {1: "etcd put", 2: "etcd delete", 3: "etcd transaction"}
-WITHOUT_HISTORY = {5: "etcd lease", 6: "etcd lease", 10: "etcd user or role"}
+KEY_WRITES = {1: "etcd put", 2: "etcd delete", 3: "etcd transaction", 22: "etcd delete"}
+WITHOUT_HISTORY = {5: LEASE, 6: LEASE, 10: AUTH}
+RECORD, QUOTA_SECTION = 21, b"\n\x0aauth.quota"
 
 
 @dataclass
@@ -48,7 +70,14 @@ class Writes:
     entries: dict[int, int] = field(default_factory=dict)  # with commands that changed nothing
     unapplied: set[int] = field(default_factory=set)
     logged: dict[int, str] = field(default_factory=dict)  # the writes that only the log shows
+    digests: dict[str, int | None] = field(default_factory=dict)  # of the TABLES
+    jumps: dict[int, int] = field(default_factory=dict)  # a cluster's base: last inherited index
     errors: list[str] = field(default_factory=list)
+
+    def inherited(self, last_index: int) -> int:
+        """Return how far this history follows an earlier cluster, whose log has this end."""
+        base = min((base for base in self.jumps if base > last_index), default=0)
+        return max([self.jumps.get(base, 0), *(i for i in self.times if i <= last_index)])
 
 
 @dataclass
@@ -62,15 +91,16 @@ class Loss:
 
 def read_log(session: Session, writes: Writes) -> None:
     for row in session.rows(HEADERS):
-        index = row["index"]
-        if len(row["header"]) < HEADER.size:
+        index, header = row["index"], bytes(row["header"])
+        if len(header) < HEADER.size:
             writes.errors.append(f"log entry {index} is corrupt")
             continue
-        operation, time, *_, method = HEADER.unpack(row["header"])
+        operation, time, *_, method = HEADER.unpack_from(header)
         writes.entries[index] = time
         label = None
         if operation == KEYS:
-            label = WITHOUT_HISTORY.get(method)
+            is_quota = method == RECORD and header.startswith(QUOTA_SECTION, REQUEST_OFFSET)
+            label = QUOTA if is_quota else WITHOUT_HISTORY.get(method)
         if index > writes.applied and not label and operation != COMPACT:
             label = KEY_WRITES.get(method) if operation == KEYS else "SQL write"
         if label:
@@ -82,18 +112,31 @@ def read_log(session: Session, writes: Writes) -> None:
 def read_history(session: Session, writes: Writes) -> None:
     for row in session.rows(f"SELECT index, max(time) AS time FROM ({CHANGES}) AS c GROUP BY 1"):
         writes.times[row["index"]] = row["time"]
+        writes.logged.pop(row["index"], None)  # the revocation of a lease can delete keys
 
 
 def read_position(session: Session, writes: Writes) -> None:
     for row in session.rows(POSITION):
-        writes.applied, writes.floor, writes.base, writes.chain = (v or 0 for v in row.values())
+        writes.applied, writes.floor = row["index"], row["floor"] or 0
+        writes.base, writes.chain = row["base"] or 0, row["chain"] or 0
+
+
+def read_records(session: Session, writes: Writes) -> None:
+    writes.digests[LEASE] = session.value(LEASE_DIGEST)
+    if not session.value("SELECT to_regclass('store.cluster_data')"):  # release 0.1
+        return
+    for row in session.rows(RECORD_DIGESTS):
+        writes.digests[QUOTA if row["is_quota"] else AUTH] = row["sum"]
+    for row in session.rows(JUMPS):
+        base = int.from_bytes(row["base"], "big")
+        writes.jumps[base] = int.from_bytes(row["last"], sys.byteorder)
 
 
 def read(session: Session) -> Writes:
     """Read what can be read; the tables may be corrupt."""
     writes = Writes()
     session.rows("BEGIN ISOLATION LEVEL REPEATABLE READ; SAVEPOINT intact")
-    for step in (read_position, read_log, read_history):
+    for step in (read_position, read_log, read_history, read_records):
         try:
             step(session, writes)
         except psycopg2.Error as error:
@@ -111,9 +154,18 @@ def is_gap(kept: Writes, other: Writes, index: int) -> bool:
     return is_recorded and kept.floor < index <= kept.applied and kept.times.get(index) is None
 
 
+def equal_tables(kept: Writes, other: Writes) -> set[str]:
+    """Return which of the TABLES are equal, and stay so if the kept log is applied."""
+    if kept.errors:
+        return set()
+    settled = TABLES - {kept.logged.get(index, "") for index in kept.unapplied}
+    return {label for label in settled if kept.digests.get(label) == other.digests.get(label)}
+
+
 def compare(kept: Writes, other: Writes, reach: int, *, applies_log: bool) -> Loss:
     """Return the other's writes that are lost.  kept descends from its log up to index reach."""
     lost, unknown, confirmed = [], [], -1
+    equal = equal_tables(kept, other)
     if (kept.applied, kept.chain) == (other.applied, other.chain):
         confirmed = kept.applied
     for index, time in other.times.items():
@@ -127,6 +179,8 @@ def compare(kept: Writes, other: Writes, reach: int, *, applies_log: bool) -> Lo
                 confirmed = max(confirmed, index)
             else:
                 lost.append(index)
+        elif other.logged.get(index) in equal and index not in other.unapplied:
+            continue
         elif index <= min(reach, max(kept.floor, kept.base if index in other.logged else 0)):
             unknown.append(index)
         elif index not in kept.entries or kept.entries[index] != time:
@@ -140,6 +194,8 @@ def compare(kept: Writes, other: Writes, reach: int, *, applies_log: bool) -> Lo
         doubt = f"its history was compacted up to index {other.floor}"
     elif unknown and max(unknown) > confirmed:
         doubt = f"its writes up to index {max(unknown)} are too old to compare"
+    elif other.base > max(confirmed, 0) and (differing := sorted(TABLES - equal)):
+        doubt = f"its log begins after index {other.base}, and these differ: {', '.join(differing)}"
     return Loss(sorted(lost), doubt)
 
 
@@ -150,8 +206,7 @@ def unapplied_name(entry: bytes) -> str | None:
         parts = entry[HEADER.size :].split(b"\0", 5)[2:5]
         kind, *path = (part.decode(errors="replace") for part in parts or [b""])
         return f"{'/'.join(filter(None, path))} ({kind})"
-    # Seven empty strings, padding and a length precede the request, which starts with its key.
-    request = entry[HEADER.size + 12 :]
+    request = entry[REQUEST_OFFSET:]  # starts with its key
     if operation != KEYS or method not in (1, 2) or any(lengths) or request[:1] != b"\n":
         return None
     length = 0
