@@ -203,6 +203,12 @@ class Records(unittest.TestCase):
             if self.quota(missed) not in (None, self.quota(common + own)):
                 self.assertTrue(loss, case)
 
+    def test_equal_tables_with_an_unapplied_change(self):
+        history = [(1, 1), (2, 2), (3, 1)]
+        for own, other in ((2, 1), (3, 3)), ((1, 1), (2, 1)):
+            nodes = (self.member("a", history[:last], applied, 0) for last, applied in (own, other))
+            self.assertEqual(plan.loss(*nodes).indexes, [other[0]])
+
     def test_unreadable_tables_equal_nothing(self):
         self.assertFalse(writes.equal_tables(writes.Writes(errors=["bad page"]), writes.Writes()))
 
