@@ -72,16 +72,31 @@ like($out, qr/logged \(ConfigMap\): only in the log of b and c\n.*tables show 1 
 	'so is the write that no table shows');
 
 my ($section) = $out =~ /see "(.*)" in disaster-recovery.md/;
-my ($rescue) = slurp_file("$FindBin::RealBin/../../doc/disaster-recovery.md") =~
-  /^### \Q$section\E\n.*?^```sh\n(.*?)^```/ms;
+my $manual = slurp_file("$FindBin::RealBin/../../doc/disaster-recovery.md");
+my ($rescue) = $manual =~ /^### \Q$section\E\n.*?^```sh\n(.*?)^```/ms;
 {
 	local @ENV{qw(PGHOST PGPORT PGDATABASE)} = ($top, port('c'), 'postgres');
-	($status) = capture('bash', '-ec', "cd $top\n" . ($rescue // 'false'));
+	($status) = capture('bash', '-ec', "cd $top; umask 022\n" . ($rescue // 'false'));
 }
 is($status, 0, 'the documented rescue runs');
 like(-e "$top/rescued" && slurp_file("$top/rescued"), qr/^(?=.*"applied").*"logged"/s,
 	'it exports the writes of the log');
 is(sql('a', 'SELECT store.barrier() > 0'), 't', 'and leaves the recovered cluster alone');
+is((stat "$top/rescued")[2] & oct(77), 0, 'the export is private');
+
+# The manual's other recipes that save Secrets with psql.
+for my $file (qw(backup.snapshot resources))
+{
+	my ($recipe) = grep { /^psql .*store\.(?:snapshot|export)\(.*\Q$file\E/ms }
+	  $manual =~ /^```sh\n(.*?)^```/gms;
+	local @ENV{qw(PGHOST PGPORT PGDATABASE)} = ($top, port('a'), 'postgres');
+
+	capture('bash', '-c', "cd $top; umask 022\n$recipe");
+	my ($mode, $size) = (stat "$top/$file")[ 2, 7 ];
+	ok($size && !($mode & oct(77)), "$file is private");
+	($status) = capture('bash', '-c', "cd $top; export PGDATABASE=template1\n$recipe");
+	ok($status && $size == -s "$top/$file", "a failure is reported, and keeps $file");
+}
 
 crash('a');
 refuses($directory, [ @recover, '--yes' ], 3, qr/recovered cluster.*are unreachable.*--from b/s,
