@@ -154,6 +154,8 @@ class Choice(unittest.TestCase):
             histories = [common + [s + i for i in range(rng.randrange(4))] for s in (100, 200)]
             source, other = (node(name, h) for name, h in zip("ab", histories, strict=True))
             for each in (source, other):
+                base = each.data.base = rng.choice([0, rng.randint(0, each.data.applied)])
+                each.data.entries = {i: time for i, time in each.data.times.items() if i > base}
                 floor = each.data.floor = rng.choice([0, rng.randint(0, each.data.applied)])
                 for index in range(1, floor + 1):
                     if rng.random() < 0.5:
@@ -163,10 +165,34 @@ class Choice(unittest.TestCase):
             lost = set(range(len(common) + 1, len(histories[1]) + 1))
             loss, case = plan.loss(source, other), (source.data, other.data)
             self.assertLessEqual(set(loss.indexes), lost, case)
-            if lost & other.data.times.keys():
+            if lost:
                 self.assertTrue(loss, case)
             if not loss.doubt:
-                self.assertEqual(set(loss.indexes), lost & other.data.times.keys(), case)
+                self.assertEqual(set(loss.indexes), lost, case)
+            if not lost and max(source.data.base, other.data.base) < len(common):
+                self.assertFalse(loss, case)
+
+    def compacted(self, name, times, floor):
+        """The writes up to the floor have left no row, but are still in the log."""
+        each = node(name, times, floor=floor, entries=dict(enumerate(times, 1)))
+        each.data.times = {index: time for index, time in each.data.times.items() if index > floor}
+        return each
+
+    def test_compacted_deletion_in_a_fork(self):
+        for times in [1, 5], [1, 5, 3]:
+            self.refuses("forked", node("a", [1, 2, 3]), self.compacted("b", times, 2))
+
+    def test_corrupt_log_confirms_nothing(self):
+        source = node("a", [1, 2], applied=1, unapplied={2}, problem="its log is damaged")
+        self.assertTrue(plan.loss(source, self.compacted("b", [1, 2], 2)))
+
+    def test_predecessor_loses_nothing_that_it_has_compacted(self):
+        source = node("a", [1, 2], floor=1, base=2)
+        del source.data.times[1]
+        self.assertFalse(plan.loss(source, node("b", [1, 2], NEW)))
+
+    def test_row_without_an_event_is_in_doubt(self):
+        self.assertTrue(plan.loss(node("a", [1, None, 3], floor=2), node("b", [1, 4])).doubt)
 
 
 class Records(unittest.TestCase):

@@ -78,7 +78,7 @@ recover_alone();
 return_detached('b');
 is(verdict(), $NOTHING, 'inherited records are not lost');
 add_records('a', 3);
-like(verdict(), qr/^loses 0 acknowledged and 0 .*\n.*too old to compare$/,
+like(verdict(), qr/^loses an unknown number.*\n.*too old to compare$/,
 	'once they have changed, those after the last common event are in doubt');
 return_detached('c');
 succeeds([ @recover, qw(--yes --from a) ], 'the others are rebuilt');

@@ -102,7 +102,9 @@ def format_choice(choice: Row) -> str:
     lost = choice["lost"]
     applied = sum(row["applied"] for row in lost)
     text = f"loses {applied} acknowledged and {len(lost) - applied} possibly acknowledged writes"
-    if not (lost or choice["doubts"]):
+    if not lost and choice["doubts"]:
+        text = "loses an unknown number of writes, possibly none"
+    elif not lost:
         text = "loses nothing that a reachable member has"
     latest = {name: row for row in lost for name in row["names"]}
     names = [f"{name}: {whereabouts(latest[name])}" for name in sorted(latest, key=prominence)]

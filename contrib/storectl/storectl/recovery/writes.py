@@ -7,6 +7,7 @@ Leases, users, roles and quotas have no history.  Where a log no longer shows th
 only equal digests of their tables prove that none is lost.
 """
 
+import math
 import struct
 import sys
 from dataclasses import dataclass, field
@@ -73,6 +74,10 @@ class Writes:
     digests: dict[str, int | None] = field(default_factory=dict)  # of the TABLES
     jumps: dict[int, int] = field(default_factory=dict)  # a cluster's base: last inherited index
     errors: list[str] = field(default_factory=list)
+
+    def times_at(self, index: int) -> set[int]:
+        """The history and the log are compacted separately, so either may know the time."""
+        return set(filter(None, (self.times.get(index), self.entries.get(index))))
 
     def inherited(self, last_index: int) -> int:
         """Return how far this history follows an earlier cluster, whose log has this end."""
@@ -162,23 +167,33 @@ def equal_tables(kept: Writes, other: Writes) -> set[str]:
     return {label for label in settled if kept.digests.get(label) == other.digests.get(label)}
 
 
+def match(kept: Writes, other: Writes) -> tuple[int, set[int]]:
+    """Return how far both are known to have one history, and the indexes at which they differ."""
+    same, forked = set[int](), set[int]()
+    if (kept.applied, kept.chain) == (other.applied, other.chain):
+        same.add(kept.applied)
+    for index in other.times.keys() | other.entries.keys():
+        if (ours := kept.times_at(index)) and (theirs := other.times_at(index)):
+            (same if ours & theirs else forked).add(index)
+    # Forks that reuse a term can get the same entries again later.
+    end = min(forked, default=math.inf)
+    return max((index for index in same if index < end), default=0), forked
+
+
 def compare(kept: Writes, other: Writes, reach: int, *, applies_log: bool) -> Loss:
     """Return the other's writes that are lost.  kept descends from its log up to index reach."""
-    lost, unknown, confirmed = [], [], -1
+    lost, unknown = [], []
     equal = equal_tables(kept, other)
-    if (kept.applied, kept.chain) == (other.applied, other.chain):
-        confirmed = kept.applied
+    confirmed, forked = match(kept, other)
+    if not applies_log:
+        confirmed = min(confirmed, kept.applied)
+    reach = max(reach, confirmed)
     for index, time in other.times.items():
-        if index in kept.times:
-            known = kept.times[index]
-            if index in kept.unapplied and not applies_log:
-                lost.append(index)
-            elif time is None or known is None:
+        if index in forked or (index in kept.unapplied and not applies_log):
+            lost.append(index)
+        elif index in kept.times:
+            if not kept.times_at(index) & other.times_at(index):
                 unknown.append(index)
-            elif time == known:
-                confirmed = max(confirmed, index)
-            else:
-                lost.append(index)
         elif other.logged.get(index) in equal and index not in other.unapplied:
             continue
         elif index <= min(reach, max(kept.floor, kept.base if index in other.logged else 0)):
@@ -190,11 +205,11 @@ def compare(kept: Writes, other: Writes, reach: int, *, applies_log: bool) -> Lo
         doubt = f"not all of its writes could be read: {other.errors[0]}"
     elif gaps := [index for index in other.times if is_gap(kept, other, index) and not lost]:
         doubt = f"the chosen history lacks index {gaps[0]}"
-    elif other.floor > reach:
+    elif other.floor > confirmed:
         doubt = f"its history was compacted up to index {other.floor}"
     elif unknown and max(unknown) > confirmed:
         doubt = f"its writes up to index {max(unknown)} are too old to compare"
-    elif other.base > max(confirmed, 0) and (differing := sorted(TABLES - equal)):
+    elif other.base > confirmed and (differing := sorted(TABLES - equal)):
         doubt = f"its log begins after index {other.base}, and these differ: {', '.join(differing)}"
     return Loss(sorted(lost), doubt)
 
