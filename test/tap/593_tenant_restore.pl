@@ -167,6 +167,22 @@ fails([ qw(quota set /blue/ --max-size 1GB), @admin ], 0, qr/--max-keys \s '153'
 fails([ qw(quota remove /blue), @admin ], 1, qr/no \s such \s quota/x, 'a mistyped removal fails');
 succeeds([ qw(quota remove /blue/), @admin ], 'the quota is removed');
 
+# A mirror between other keys.  The tenant cannot read its checkpoint.
+sql(q{SELECT put('/blue/a', 'new'), put('/blue/many/1', 'x'), put('/blue/z', 'new')});
+sql(q{SELECT put('store/mirror:/blue/many/', '{}')});
+refuses(\&everything, [ qw(snapshot restore), $full, @$_ ], 1,
+	qr{"/blue/many/" \s is \s a \s read-only .* nothing \s was \s changed}sx,
+	"a restore that changes a mirror, with @$_[0 .. 2]")
+  for [ qw(-y --prefix /), @admin ], [ qw(-y --prefix /blue/many/), @blue ],
+  [ qw(--dry-run --prefix /blue/), @blue ];
+sql(q{SELECT del('store/mirror:/blue/many/'), put('store/mirror:/blue/configmaps/', '{}')});
+refuses(\&everything, [ @restore, $own, '--dry-run', '--dsn', $node->connstr('postgres') . " $_" ],
+	0, qr/saved/x, "a dry run around a mirror, with $_")
+  for qw(user=blue user=least options=-cdefault_transaction_read_only=on);
+succeeds([ @restore, $own, '-y' ], 'a restore that leaves a mirror as it is');
+is(blue(), $original, 'restores the keys around it');
+sql(q{SELECT del('store/mirror:/blue/configmaps/')});
+
 # A missing slash
 fails([ qw(quota set blue/), @admin ], 0, qr/no \s key \s has/x, 'a quota that covers nothing');
 fails([ qw(grant wide read-keys --prefix /blue), @admin ], 0, qr/longer \s names/x,

@@ -16,6 +16,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import NamedTuple
 
+from psycopg2.errors import ReadOnlySqlTransaction
+
 from storectl.cluster_id import is_related
 from storectl.database import Session, connect
 from storectl.errors import CommandError, Exit
@@ -158,6 +160,31 @@ def check_quotas(session: Session, plan: Plan, prefix: bytes) -> None:
                 check_quota(quota, plan)
 
 
+def check_mirrors(session: Session, keys: list[bytes]) -> None:
+    """Refuse if one of some sorted keys is in a read-only mirror.
+
+    A tenant cannot read the mirrors' checkpoints.  But the store also judges the failure branch
+    of a transaction without comparisons, which never runs.
+    """
+    if not keys:
+        return
+    try:
+        call(session, "KV/Txn", failure=[delete(keys[0], keys[-1] + b"\0")])
+    except ReadOnlySqlTransaction:
+        return
+    except CommandError as error:
+        if error.code == Exit.UNAVAILABLE:
+            raise
+        if "is a read-only mirror" not in str(error):
+            return  # a dry run needs no right to write
+        if len(keys) == 1:
+            hint = "To leave the mirror alone, restore only prefixes outside it."
+            raise CommandError(f"{error}; nothing was changed", hint) from None
+        # The mirror may lie between the keys.
+        check_mirrors(session, keys[: len(keys) // 2])
+        check_mirrors(session, keys[len(keys) // 2 :])
+
+
 def operations(plan: Plan, file: SnapshotFile, prefix: bytes) -> Iterator[Message]:
     """What frees space comes first, so that a quota refuses nothing that fits in the end."""
     yield from (delete(key) for key, action in plan.actions() if action == "delete")
@@ -277,6 +304,7 @@ def run(options: Namespace) -> Exit:
         counts = Counter(action for _, action in plan.actions())
         result = {action: counts[action] for action in ACTIONS} | {"revision": file.revision}
         check_quotas(session, plan, prefix)
+        check_mirrors(session, [key for key, action in plan.actions() if action != "keep"])
         if options.dry_run:
             report(options, result, describe(plan, prefix))
             return Exit.OK
