@@ -223,6 +223,17 @@ class Page(unittest.TestCase):
             self.assertEqual(path.stat().st_mode & 0o777, 0o600)
             self.assertRaises(CommandError, page.check_path, path.parent)
 
+    def test_only_a_page_or_an_empty_file_is_replaced(self):
+        with tempfile.TemporaryDirectory() as directory:
+            path = Path(directory, "page.html")
+            page.check_path(path)
+            for content in "", page.render(timeline()), "\n<HTML></HTML>":
+                path.write_bytes(content.encode())
+                page.check_path(path)
+            for content in b"notes", b"\xff\0<!DOCTYPE html>":
+                path.write_bytes(content)
+                self.assertRaisesRegex(CommandError, "not an HTML page", page.check_path, path)
+
 
 if __name__ == "__main__":
     unittest.main()

@@ -71,12 +71,22 @@ def render(report: Report) -> str:
     return Template(markup).substitute(policy=policy, style=style, script=script, data=data)
 
 
+def is_replaceable(path: Path) -> bool:
+    """Judge by the start, because a snapshot can have HTML among its values."""
+    with path.open("rb") as stream:
+        start = stream.read(1024)
+    return not start or start.lstrip().lower().startswith((b"<!doctype html", b"<html"))
+
+
 def check_path(path: Path) -> None:
     """The file is replaced by a rename, which must not hit a device such as /dev/null."""
     if path.exists() and not path.is_file():
         raise CommandError(f'"{path}" is not a regular file', code=Exit.USAGE)
     if not path.resolve().parent.is_dir():
         raise CommandError(f'directory "{path.parent}" does not exist', code=Exit.USAGE)
+    if path.is_file() and not is_replaceable(path):
+        hint = "Choose another file, or remove this one."
+        raise CommandError(f'"{path}" exists and is not an HTML page', hint, Exit.USAGE)
 
 
 def write(report: Report, path: Path) -> None:
