@@ -68,6 +68,20 @@ is(slurp_file("$data/pg_hba.conf"), $rules, 'narrowed rules are kept');
 is((capture(qw(postgres -C work_mem -D), $data))[1], "5120\n", 'added settings are kept');
 is((capture(qw(postgres -C fsync -D), $data))[1], "on\n", 'fsync is enforced');
 
+# Another cluster's newer directory, with another address, is installed by mistake.
+my $issued = (stat "$top/certs/a/server.crt")[9];
+my $moved = "127.0.0.1:$port:" . PostgreSQL::Test::Cluster::get_free_port();
+StoreCluster::poll('a later second', sub { time > $issued + 1 });
+succeeds([ 'certs', '-d', "$top/newer", "a=$moved" ], 'a newer CA');
+fails([ @init, "$top/newer/a", '--yes' ], 0, qr/warning: The CA differs/, '--yes warns of the CA');
+refuses($state, [ @init, "$top/certs/a" ], 5, qr/The CA differs/, 'an older bundle of another CA');
+system_or_bail('cp', '-Rp', "$top/certs/a", "$top/rotating");
+append_to_file("$top/rotating/ca.crt", slurp_file("$top/newer/ca.crt"));
+refuses($state, [ @init, "$top/rotating", '--yes' ],
+	1, qr/former address/, 'an older bundle from a rotation to the installed CA');
+succeeds([ @init, "$top/certs/a", '--yes' ], 'the right directory undoes the mistake');
+is(sql('SHOW store.etcd_listen'), "127.0.0.1:$etcd_port", 'and restores the address');
+
 # An existing server joins.  The first prompt is about adopting it.
 sql(q{CREATE ROLE app LOGIN PASSWORD 'secret'; SELECT store.grant_read('app')});
 local $ENV{PGUSER} = 'postgres';

@@ -74,11 +74,15 @@ def check_member_bundle(bundle: Bundle) -> None:
             raise CommandError(f"{path} is not valid with its key and CA: {reason}", hint)
 
 
-def can_replace(installed: Path, files: dict[str, bytes]) -> bool:
-    """Tell whether a member with new files and one with the installed ones accept each other."""
+def acceptance(installed: Path, files: dict[str, bytes]) -> list[bool]:
+    """Tell whether a member with new files accepts one with the installed ones, and the reverse."""
     old = {name: pem.read_certificates(installed / name) for name in ("ca.crt", "client.crt")}
     new = {name: pem.parse_certificates(files[name], name) for name in old}
-    return all(is_trusted(a["client.crt"], b["ca.crt"]) for a, b in ((old, new), (new, old)))
+    return [is_trusted(a["client.crt"], b["ca.crt"]) for a, b in ((old, new), (new, old))]
+
+
+def can_replace(installed: Path, files: dict[str, bytes]) -> bool:
+    return all(acceptance(installed, files))
 
 
 def generate_key() -> PrivateKey:

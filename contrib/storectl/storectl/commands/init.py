@@ -124,12 +124,14 @@ def confirm_restart(server: Server, files: dict[Path, bytes], options: Namespace
         confirm(options, f"The server will be restarted to change {', '.join(sorted(names))}.")
 
 
-def merge_installed(source: Bundle, bundle: Bundle, certificate: bytes) -> Bundle:
+def merge_installed(source: Bundle, bundle: Bundle, contents: dict[str, bytes]) -> Bundle:
     """Keep what a member has learned from its cluster, since the source may be outdated."""
     installed = Bundle.load(bundle.directory)
     if installed.cluster_id is None or installed.name != bundle.name:
         return bundle
-    if installed.member != source.member:
+    # Under unrelated CAs, the newer certificate may be the wrong one.  run() asks about those.
+    if installed.member != source.member and any(pki.acceptance(bundle.directory, contents)):
+        certificate = contents["server.crt"]
         current = (bundle.directory / "server.crt").read_bytes()
         if issued_at(certificate) < issued_at(current):
             hint = f'Copy the current directory of "{bundle.name}" to this machine.'
@@ -211,14 +213,17 @@ def run(options: Namespace) -> Exit:
     installed_id = None
     if configuration.is_configured(server):
         installed_id = Bundle.load(bundle.directory).cluster_id
-        bundle = merge_installed(source, bundle, contents["server.crt"])
+        bundle = merge_installed(source, bundle, contents)
     contents[DESCRIPTION] = replace(bundle, cluster_id=installed_id).encode()
     files = {bundle.directory / name: content for name, content in contents.items()}
     files |= configuration.plan(server, bundle, options)
 
     is_repeat = configuration.is_configured(server)
     if is_repeat and not pki.can_replace(bundle.directory, contents):
-        confirm(options, "The CA differs. The member will reach only members with the new CA.")
+        text = "The CA differs. The member will reach only members with the new CA."
+        confirm(options, text)
+        if options.yes:
+            warn(text)
     if not is_repeat and not creation.is_new(server):
         confirm_adoption(server, bundle, options)
     if is_repeat and not options.foreground and server.is_running():
