@@ -252,11 +252,20 @@ is(sql('b', 'SELECT node_id FROM store.status'), $node_id, 'it has kept its iden
 # Member c moves to the address that d had.
 crash('c');
 rmtree($data{c});
+system_or_bail('cp', '-R', "$certs/c", "$top/former c");
+StoreCluster::poll('a leader', sub { sql('b', 'SELECT store.barrier()') =~ /^\d+$/ });
+succeeds([ @admin, qw(member replace --yes), "c=$address{d}" ], 'a replacement is announced');
+my $outdated = init('c');
+$outdated->[1] = "$top/former c";
+fails($outdated, 0, qr/warning: the cluster expects c=127.0.0.1:$port{d}, .*:$port{c}\b/,
+	'joining at the former address causes a warning');
+crash('c');
+rmtree($data{c});
 ($port{c}, $etcd_port{c}) = ($port{d}, $etcd_port{d});
 StoreCluster::poll('a leader', sub { sql('b', 'SELECT store.barrier()') =~ /^\d+$/ });
 like(join(' ', Storectl::storectl(@admin, qw(member replace --yes), "c=$address{d}")),
 	qr/^0 .*recording the address c=\Q$address{d}\E$/ms, 'replace on another machine');
-succeeds(init('c'), 'init on that machine');
+like(join(' ', storectl(@{ init('c') })), qr/^0 (?!.*cluster expects)/s, 'init on that machine');
 serves_clients('c', 'after a move');
 is( join(' ', map { "$_->{name}:$_->{cluster_id}" } @{ healthy(qw(a b c)) }),
 	join(' ', map { "$_:$status->[0]{cluster_id}" } qw(a b c)),

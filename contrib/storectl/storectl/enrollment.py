@@ -17,7 +17,7 @@ from storectl.bundle import ADMIN_ROLE, CERTIFICATE_GROUP, PASSWORD_GROUP, PEER_
 from storectl.cluster_id import succeeds
 from storectl.database import Row, Session, describe
 from storectl.errors import CommandError
-from storectl.output import progress, wait_for
+from storectl.output import progress, wait_for, warn
 
 ROLES = {
     PEER_ROLE: "LOGIN",
@@ -97,11 +97,23 @@ class Enrollment:
         if not self.absent and states <= {"unjoined"}:
             self.needs_access = False  # a new cluster has nothing to copy
 
+    def warn_of_other_address(self, donor: Session) -> None:
+        """Do not refuse: after "storectl certs NAME=HOST", the donor's list is the outdated one."""
+        member = self.bundle.member
+        expected = member_list.parse(member_list.declared(donor)).get(member.name)
+        if expected and expected != (member.host, member.port):
+            warn(
+                f"the cluster expects {member_list.unparse({member.name: expected})}, but this"
+                f" directory has {member.entry}.\nIf the directory is outdated, stop this server,"
+                ' and run "storectl member replace" with the right address.'
+            )
+
     def provision(self) -> None:
         """Use one transaction, so that the member never serves without its clients' grants."""
         session = self.session
         wanted = None
         if self.needs_access and self.donor:
+            self.warn_of_other_address(self.donor)
             progress("copying roles and grants from the cluster")
             wanted = access.export(self.donor)
             access.warn_of_drift(self.donor, self.voters)
