@@ -72,7 +72,7 @@ def render(report: Report) -> str:
 
 
 def is_replaceable(path: Path) -> bool:
-    """Judge by the start, because a snapshot can have HTML among its values."""
+    """Check only the start, because a snapshot can have HTML among its values."""
     with path.open("rb") as stream:
         start = stream.read(1024)
     return not start or start.lstrip().lower().startswith((b"<!doctype html", b"<html"))

@@ -163,7 +163,7 @@ def check_quotas(session: Session, plan: Plan, prefix: bytes) -> None:
 def check_mirrors(session: Session, keys: list[bytes]) -> None:
     """Refuse if one of some sorted keys is in a read-only mirror.
 
-    A tenant cannot read the mirrors' checkpoints.  But the store also judges the failure branch
+    A tenant cannot read the mirrors' checkpoints.  But the store also checks the failure branch
     of a transaction without comparisons, which never runs.
     """
     if not keys:
