@@ -99,6 +99,15 @@ class Choice(unittest.TestCase):
         self.assertEqual(make(corrupt, node("b", [1]), source="a").source, corrupt)
         self.assertRegex(plan.loss(corrupt, corrupt).doubt, "may have lost objects")
 
+    def test_corrupt_member_may_have_compacted_more(self):
+        for errors in [], ["bad page"]:
+            corrupt = self.compacted("a", [1, 2], 2)
+            corrupt.corruption, corrupt.data.errors = "rows are missing", errors
+            stuck = node("b", [1, 2], applied=1, unapplied={2}, problem="its log is damaged")
+            for other in node("b", [1]), node("b", [1, 5, 6]), stuck:
+                self.assertEqual(make(corrupt, other, source="a").source, corrupt)
+            self.refuses("is corrupt", corrupt, node("b", [1, 2, 3]), source="a")
+
     def test_history_with_a_gap_is_not_chosen(self):
         self.assertEqual(make(node("a", [1, None, 3]), node("b", [1, 2, 3])).source.name, "b")
 

@@ -112,11 +112,19 @@ def find(name: str, candidates: list[Node]) -> Node:
     return named[0]
 
 
+def has_writes_of(sound: Node, corrupt: Node) -> bool:
+    """An unreadable table leaves a doubt, which a common history up to its last write settles."""
+    lost = loss(sound, corrupt)
+    confirmed, _ = writes.match(sound.data, corrupt.data)
+    is_covered = min(confirmed, sound.data.applied) >= corrupt.data.applied
+    return not lost.indexes and (is_covered or not lost.doubt)
+
+
 def refuse_corrupt(source: Node, candidates: list[Node]) -> None:
     """No operator wants a corrupt member if a sound one has all of its writes."""
     for other in candidates:
         is_sound = not (other.corruption or other.has_problem("its state differs"))
-        if is_sound and other.cluster_id == source.cluster_id and not loss(other, source).indexes:
+        if is_sound and other.cluster_id == source.cluster_id and has_writes_of(other, source):
             message = f'"{source.name}" is corrupt: {source.corruption}'
             raise CommandError(message, f'Use "--from {other.name}", which has its writes.')
 
