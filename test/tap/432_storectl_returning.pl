@@ -84,6 +84,13 @@ like(-e "$top/rescued" && slurp_file("$top/rescued"), qr/^(?=.*"applied").*"logg
 is(sql('a', 'SELECT store.barrier() > 0'), 't', 'and leaves the recovered cluster alone');
 is((stat "$top/rescued")[2] & oct(77), 0, 'the export is private');
 
+my ($export) = $rescue =~ /^(psql .*\n.*)/m;
+{
+	local @ENV{qw(PGPORT PGDATABASE)} = (port('a'), 'template1');
+	capture('bash', '-c', "cd $top; " . $export =~ s{\$PWD/rescue}{$top}r);
+}
+ok(-s "$top/rescued", 'a rescue that cannot recover the copy keeps the last export');
+
 # The manual's other recipes that save Secrets with psql.
 for my $file (qw(backup.snapshot resources))
 {

@@ -24,7 +24,7 @@ TAP_EXTRA = $(patsubst %,test/tap/%.pl, \
 	073_recovery 074_damaged_log 081_tools 084_shape 085_dump 087_lost_rows 089_user_indexes \
 	090_rolling 091_extension_update 094_lost_forward 095_roles 100_monitoring 112_coexistence \
 	114_apply_manifests 116_session_settings 131_etcd_worker 136_etcd_locks 150_controllers \
-	151_operators 181_etcd_serving 182_etcd_protocol 183_session_defaults \
+	151_operators 164_recover_releases 181_etcd_serving 182_etcd_protocol 183_session_defaults \
 	184_etcd_snapshot_stream 191_etcd_watch_history 192_etcd_maintenance 200_etcd_tokens \
 	210_declared_cluster 211_founding_faults 212_rejoin 213_member_check 220_storectl_cluster \
 	221_storectl_apply 222_manifest_reader 240_key_pages 241_snapshot 270_history_retention \

@@ -158,6 +158,9 @@ def probe(name: str, address: Address, shared: dict[str, str], timeout: float) -
     if session.value("SELECT pg_is_in_recovery()"):
         hint = "When it has replayed the WAL that you want, call pg_promote() there. Or stop it."
         raise CommandError(f'"{name}" is a standby', hint, Exit.UNAVAILABLE)
+    if session.version() == "0.1":  # it can neither export its grants nor rejoin
+        hint = "Install this release there, restart it, and run ALTER EXTENSION store UPDATE."
+        raise CommandError(f'"{name}" has version 0.1 of the extension; recovery needs 0.2', hint)
     session.rows("SET store.read_consistency = local")
     wait_for(lambda: session.value(EARLIER_RUN, APPLICATION), timeout)
     instance = session.value("SELECT pg_postmaster_start_time()::text")

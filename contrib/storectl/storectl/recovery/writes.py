@@ -128,8 +128,6 @@ def read_position(session: Session, writes: Writes) -> None:
 
 def read_records(session: Session, writes: Writes) -> None:
     writes.digests[LEASE] = session.value(LEASE_DIGEST)
-    if not session.value("SELECT to_regclass('store.cluster_data')"):  # release 0.1
-        return
     for row in session.rows(RECORD_DIGESTS):
         writes.digests[QUOTA if row["is_quota"] else AUTH] = row["sum"]
     for row in session.rows(JUMPS):
