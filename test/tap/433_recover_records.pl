@@ -1,4 +1,5 @@
-# storectl recover reports the loss of leases, etcd users and quotas, which have no history.
+# storectl recover reports the loss of writes without history: leases, etcd users, quotas and
+# compacted deletions.
 
 use strict;
 use warnings;
@@ -113,5 +114,29 @@ is(sql('b', "SET allow_system_table_mods = on; $emptying UPDATE store.raft_state
 like(verdict(), qr/these differ: etcd lease, etcd user or role, quota$/, 'then its tables tell');
 add_records('a', 5);
 like(verdict(), qr/these differ: etcd user or role$/, 'but not of records that were added again');
+
+# b and c delete an object, and compact.  Then c is rolled back, and writes a longer log with a.
+return_detached('c');
+succeeds([ @recover, qw(--yes --from a) ], 'the others are rebuilt again');
+catch_up(@names);
+crash(qw(a c));
+system_or_bail('cp', '-a', "$top/c", "$top/earlier");
+start('c');
+catch_up(qw(b c));
+sql('b', q{SELECT store.delete('ConfigMap', 'common', 'default')});
+sql('b', 'SELECT store.compact(store.barrier())');
+my $last_index = sql('b', 'CHECKPOINT; SELECT last_index FROM store.status');
+crash(qw(b c));
+system_or_bail('sh', '-c', "rm -r $top/c && mv $top/earlier $top/c");
+start($_) for qw(a c);
+await('c', q{SELECT problem ~ 'was copied' FROM store.status});
+sql('c', 'SELECT store.keep_identity()');
+my $count = 0;
+put('fork' . $count++) while sql('a', 'SELECT last_index FROM store.status') <= $last_index;
+sql('a', 'SELECT store.detach(cluster_id) FROM store.status');
+crash('c');
+start('b');
+like(verdict(), qr/^loses .*\n(?: .*\n)*.*compacted/, 'a compacted deletion leaves a doubt');
+fails([ @recover, '--yes' ], 1, qr/forked/, 'it is not discarded without --from');
 
 done_testing();
