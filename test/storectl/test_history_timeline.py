@@ -233,6 +233,8 @@ class Page(unittest.TestCase):
             for content in b"notes", b"\xff\0<!DOCTYPE html>":
                 path.write_bytes(content)
                 self.assertRaisesRegex(CommandError, "not an HTML page", page.check_path, path)
+            detour = Path(directory, "missing/../page.html")
+            self.assertRaisesRegex(CommandError, "does not exist", page.check_path, detour)
 
 
 if __name__ == "__main__":

@@ -38,6 +38,8 @@ like((capture(qw(openssl x509 -noout -text -in), "$certs/kube/client.crt"))[1],
 my $keys = files("$certs/ca.key", "$certs/a/server.key");
 succeeds([ @certs, '--renew' ], 'renewal');
 is(files("$certs/ca.key", "$certs/a/server.key"), $keys, 'renewal keeps the keys');
+refuses($state, [ 'certs', '-d', "$top/missing/../certs", 'a=127.0.0.1' ],
+	1, qr/through a missing directory/, 'a path that hides the existing CA');
 
 refuses($state, [ @certs, 'admin=127.0.0.2' ], 2, qr/reserved/, 'a member in the admin bundle');
 refuses($state, [ @certs, '--client=a' ], 2, qr/used twice/, 'a client in the bundle of a member');

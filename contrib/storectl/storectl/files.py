@@ -7,6 +7,8 @@ from pathlib import Path
 
 def write_file(path: Path, content: bytes, mode: int = 0o600) -> bool:
     """Replace a file atomically, keeping its mode if it exists.  Tell whether it changed."""
+    # Callers saw no file at "missing/../file", so it must not resolve to one.
+    path.parent.stat()
     path = path.resolve()
     if path.exists():
         if path.read_bytes() == content:

@@ -151,6 +151,9 @@ def certificates_of(bundle: Bundle) -> list[Path]:
 
 
 def save_authority(authority: pki.Authority, directory: Path) -> None:
+    if directory.resolve().exists() and not directory.exists():
+        message = f"{directory} passes through a missing directory"
+        raise CommandError(message, f"Use {directory.resolve()}.")
     directory.mkdir(mode=0o700, parents=True, exist_ok=True)
     if not (directory / "ca.key").exists():
         write_file(directory / "ca.key", pem.encode_key(authority.key))
