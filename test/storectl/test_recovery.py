@@ -23,6 +23,7 @@ from storectl.database import Session
 from storectl.diagnosis import Commands
 from storectl.enrollment import COPIED
 from storectl.errors import CommandError
+from storectl.files import write_file
 from storectl.recovery import plan, survey, writes
 from storectl.recovery.survey import Node, Survey
 from storectl.rotation import Rotation
@@ -199,6 +200,17 @@ class Choice(unittest.TestCase):
         source = node("a", [1, 2], floor=1, base=2)
         del source.data.times[1]
         self.assertFalse(plan.loss(source, node("b", [1, 2], NEW)))
+
+    def test_command_without_an_event_is_in_doubt(self):
+        for operation, method in (1, 0), (writes.KEYS, 2):
+            row = {"index": 2, "header": writes.HEADER.pack(operation, 2, 0, 0, 0, 0, 0, method)}
+            ahead = node("a", [1, 2])
+            del ahead.data.times[2]
+            writes.read_log(Mock(**{"rows.return_value": [row]}), ahead.data)
+            for times in [1], [1, 5, 6]:
+                self.assertIn("lost its event", str(plan.loss(node("b", times), ahead).doubt))
+            self.assertFalse(plan.loss(node("b", [1, 2, 3]), ahead))
+            self.assertEqual(make(ahead, node("b", [1])).source, ahead)
 
     def test_row_without_an_event_is_in_doubt(self):
         self.assertTrue(plan.loss(node("a", [1, None, 3], floor=2), node("b", [1, 4])).doubt)
@@ -450,6 +462,7 @@ class Backups(unittest.TestCase):
         notes.write_text("text")
         with self.assertRaisesRegex(CommandError, "not a metrics file"):
             backup_files.write_metrics(notes, self.file(OLD))
+        self.assertRaises(FileNotFoundError, write_file, self.path / "missing/../notes", b"")
         self.assertEqual(notes.read_text(), "text")
 
     def test_part_of_a_running_backup_is_kept(self):

@@ -54,9 +54,10 @@ for my $release (Releases::names())
 	{
 		my ($ahead, $behind) = survivors($release, $library);
 		my $case = "$release, $library library";
+		my $passfile = $behind->basedir . '/passfile';
 		my @recover = (
 			'recover', '--timeout', $PostgreSQL::Test::Utils::timeout_default, '--dsn',
-			StoreCluster->address($behind) . ' user=peer passfile=' . $behind->basedir . '/passfile');
+			StoreCluster->address($behind) . " user=peer passfile=$passfile");
 
 		if ($release eq '0.1')
 		{

@@ -69,6 +69,7 @@ class Writes:
     chain: int = 0
     times: dict[int, int | None] = field(default_factory=dict)  # None if only a row is left
     entries: dict[int, int] = field(default_factory=dict)  # with commands that changed nothing
+    attempts: set[int] = field(default_factory=set)  # applied commands that can leave an event
     unapplied: set[int] = field(default_factory=set)
     logged: dict[int, str] = field(default_factory=dict)  # the writes that only the log shows
     digests: dict[str, int | None] = field(default_factory=dict)  # of the TABLES
@@ -106,8 +107,11 @@ def read_log(session: Session, writes: Writes) -> None:
         if operation == KEYS:
             is_quota = method == RECORD and header.startswith(QUOTA_SECTION, REQUEST_OFFSET)
             label = QUOTA if is_quota else WITHOUT_HISTORY.get(method)
-        if index > writes.applied and not label and operation != COMPACT:
+        if not label and operation != COMPACT:
             label = KEY_WRITES.get(method) if operation == KEYS else "SQL write"
+            if label and index <= writes.applied:
+                writes.attempts.add(index)
+                continue
         if label:
             writes.times[index], writes.logged[index] = time, label
             if index > writes.applied:
@@ -198,6 +202,7 @@ def compare(kept: Writes, other: Writes, reach: int, *, applies_log: bool) -> Lo
             unknown.append(index)
         elif index not in kept.entries or kept.entries[index] != time:
             lost.append(index)
+    eventless = max(other.attempts - other.times.keys(), default=0)
     doubt = None
     if other.errors:
         doubt = f"not all of its writes could be read: {other.errors[0]}"
@@ -209,6 +214,8 @@ def compare(kept: Writes, other: Writes, reach: int, *, applies_log: bool) -> Lo
         doubt = f"its writes up to index {max(unknown)} are too old to compare"
     elif other.base > confirmed and (differing := sorted(TABLES - equal)):
         doubt = f"its log begins after index {other.base}, and these differ: {', '.join(differing)}"
+    elif not lost and eventless > max(confirmed, min(reach, kept.base)):
+        doubt = f"its command at index {eventless} either changed nothing or has lost its event"
     return Loss(sorted(lost), doubt)
 
 
