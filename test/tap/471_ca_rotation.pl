@@ -115,6 +115,7 @@ refuses($state, [ @rotate, 'drop' ], 1, qr/next step is "reissue"/, 'skipping a 
 refuses($state, [ @rotate, 'reissue' ], 3, qr/could not check a, b, c/, 'unreachable members');
 succeeds([ @rotate, 'cancel' ], 'cancel');
 succeeds(init($_, 'certs'), "init $_") for @names;
+system_or_bail('cp', '-a', "$top/certs", "$top/before");
 
 like(succeeds([ @rotate, 'trust', @new ], "trust, $_"), qr/--rotate-ca reissue/, 'what follows')
   for 'once', 'repeated';
@@ -148,5 +149,12 @@ for my $name (@names)
 	is((capture(psql($name, 'drop'), '-c', $PUT))[0], 0, "$name still replicates");
 }
 fails(init('a', 'trust'), 5, qr/The CA differs/, 'init notices an outdated directory');
+refuses(sub { files("$top/a/store-certs") }, init('a', 'reissue'),
+	5, qr/has dropped will regain access/, 'and one that would only add the old CA');
+fails([ @{ init('a', 'reissue') }, '--yes' ], 0, qr/warning: .*regain access/, '--yes warns');
+succeeds(init('a', 'certs'), 'the current directory drops it again');
+
+system_or_bail('sh', '-c', "pg_ctl -m immediate stop -D $top/c && rm -r $top/c");
+fails(init('c', 'before'), 0, qr/does not trust the certificates of a, b/, 'an outdated new disk');
 
 done_testing();

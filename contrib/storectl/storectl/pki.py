@@ -85,6 +85,13 @@ def can_replace(installed: Path, files: dict[str, bytes]) -> bool:
     return all(acceptance(installed, files))
 
 
+def missing_from(
+    authorities: Sequence[x509.Certificate], trusted: Sequence[x509.Certificate]
+) -> list[x509.Certificate]:
+    """Compare keys, because a renewed CA is the same CA."""
+    return [ca for ca in authorities if public_key(ca) not in map(public_key, trusted)]
+
+
 def generate_key() -> PrivateKey:
     return ec.generate_private_key(ec.SECP256R1())
 

@@ -2,6 +2,7 @@
 
 import os
 import pwd
+import re
 import shutil
 import subprocess
 import sys
@@ -141,8 +142,13 @@ class Server:
 
     def control(self, action: str) -> None:
         log = self.data / "server.log"
+        options = ["-D", self.directory, "-l", log, "-t", 600]
+        if action == "restart":
+            # pg_ctl would repeat the server's arguments, even a relative data directory.
+            command = os.fsdecode((self.data / "postmaster.opts").read_bytes())
+            options += ["-o", re.sub(r'^[^"]*|"-D" "[^"]*"', "", command).strip()]
         try:
-            execute(self.bindir / "pg_ctl", "-D", self.directory, "-l", log, "-t", 600, action)
+            execute(self.bindir / "pg_ctl", *options, action)
         except CommandError as error:
             last = execute("tail", "-n", 8, log) if log.exists() else error
             raise CommandError(f"could not {action} the server:\n{last}", f"See {log}.") from None

@@ -25,8 +25,8 @@ from tempfile import NamedTemporaryFile
 from cryptography import x509
 from psycopg2.sql import SQL, Identifier
 
-from storectl import arguments, configuration, creation, major_upgrade, pki, recording
-from storectl.bundle import DESCRIPTION, MEMBER_FILES, Bundle
+from storectl import arguments, configuration, creation, major_upgrade, pem, pki, recording
+from storectl.bundle import DESCRIPTION, MEMBER_FILES, OUTDATED_DIRECTORY, Bundle
 from storectl.cluster_id import succeeds
 from storectl.database import Session
 from storectl.enrollment import Enrollment
@@ -124,6 +124,29 @@ def confirm_restart(server: Server, files: dict[Path, bytes], options: Namespace
         confirm(options, f"The server will be restarted to change {', '.join(sorted(names))}.")
 
 
+def confirm_trust(
+    installed: Path, contents: dict[str, bytes], options: Namespace
+) -> dict[Path, bytes]:
+    """Return the member's record of dropped CAs, which must be written before ca.crt."""
+    path = installed / "dropped-ca.crt"
+    dropped = pem.read_certificates(path) if path.exists() else []
+    old = pem.read_certificates(installed / "ca.crt")
+    new = pem.parse_certificates(contents["ca.crt"], "ca.crt")
+    added = pki.missing_from(new, old)
+    risks = []
+    if not pki.can_replace(installed, contents):
+        risks.append("The CA differs. The member will reach only members with this directory's CA.")
+    if pki.missing_from(added, dropped) != added:
+        risks.append("The certificates of a CA that the member has dropped will regain access.")
+    if risks:
+        text = " ".join([*risks, OUTDATED_DIRECTORY])
+        confirm(options, text)
+        if options.yes:
+            warn(text)
+    dropped += pki.missing_from(old, new + dropped)
+    return {path: pem.encode(dropped)} if dropped else {}
+
+
 def merge_installed(source: Bundle, bundle: Bundle, contents: dict[str, bytes]) -> Bundle:
     """Keep what a member has learned from its cluster, since the source may be outdated."""
     installed = Bundle.load(bundle.directory)
@@ -134,14 +157,17 @@ def merge_installed(source: Bundle, bundle: Bundle, contents: dict[str, bytes]) 
         certificate = contents["server.crt"]
         current = (bundle.directory / "server.crt").read_bytes()
         if issued_at(certificate) < issued_at(current):
-            hint = f'Copy the current directory of "{bundle.name}" to this machine.'
+            hint = (
+                f'Copy the current directory of "{bundle.name}" to this machine.'
+                ' If this one has the right address, run "storectl certs --renew" first.'
+            )
             raise CommandError(f"{source.directory} has a former address of the member", hint)
     members = [source.member if m.name == source.name else m for m in installed.members]
     return replace(bundle, members=members, cluster_id=bundle.cluster_id or installed.cluster_id)
 
 
-def issued_at(pem: bytes) -> datetime:
-    certificate = x509.load_pem_x509_certificate(pem)
+def issued_at(text: bytes) -> datetime:
+    certificate = x509.load_pem_x509_certificate(text)
     # cryptography 42 added the first attribute and deprecated the second.
     start: datetime | None = getattr(certificate, "not_valid_before_utc", None)
     return start or certificate.not_valid_before
@@ -194,6 +220,11 @@ def enroll(server: Server, bundle: Bundle, options: Namespace) -> None:
         for name, reason in waiting.items():
             if "Connection refused" not in reason:
                 progress(f"{name}: {reason}")
+    if distrusted := [name for name, why in enrollment.absent.items() if "verify failed" in why]:
+        warn(
+            f"this member does not trust the certificates of {', '.join(distrusted)}.\nIf they are"
+            f" initialized, it cannot connect to them. {OUTDATED_DIRECTORY}"
+        )
     result = {"name": bundle.name, "ready": not waiting, "waiting_for": list(waiting)}
     report(options, result | {"data_directory": server.data}, f'member "{bundle.name}" {text}')
 
@@ -219,11 +250,8 @@ def run(options: Namespace) -> Exit:
     files |= configuration.plan(server, bundle, options)
 
     is_repeat = configuration.is_configured(server)
-    if is_repeat and not pki.can_replace(bundle.directory, contents):
-        text = "The CA differs. The member will reach only members with the new CA."
-        confirm(options, text)
-        if options.yes:
-            warn(text)
+    if is_repeat:
+        files = confirm_trust(bundle.directory, contents, options) | files
     if not is_repeat and not creation.is_new(server):
         confirm_adoption(server, bundle, options)
     if is_repeat and not options.foreground and server.is_running():
