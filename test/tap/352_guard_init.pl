@@ -68,7 +68,8 @@ is(slurp_file("$data/pg_hba.conf"), $rules, 'narrowed rules are kept');
 is((capture(qw(postgres -C work_mem -D), $data))[1], "5120\n", 'added settings are kept');
 is((capture(qw(postgres -C fsync -D), $data))[1], "on\n", 'fsync is enforced');
 
-system_or_bail('sh', '-c', "cd $top && pg_ctl restart -D data -l log -o '-c cluster_name=kept'");
+system_or_bail(qw(pg_ctl stop -D), $data);
+system_or_bail('sh', '-c', "cd $top && pg_ctl start -D data -l log -o '-c cluster_name=kept'");
 succeeds([ @init, "$top/certs/a", qw(-c max_connections=50 --yes) ], 'after a relative start');
 is(sql('SHOW max_connections; SHOW cluster_name'), "50\nkept", 'the restart keeps other arguments');
 
