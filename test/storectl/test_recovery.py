@@ -109,6 +109,35 @@ class Choice(unittest.TestCase):
                 self.assertEqual(make(corrupt, other, source="a").source, corrupt)
             self.refuses("is corrupt", corrupt, node("b", [1, 2, 3]), source="a")
 
+    def test_corrupt_member_may_have_lost_any_trace(self):
+        """Its last write has neither a row nor an event, and its log begins after it."""
+        corrupt = node("a", [1, 2], base=2)
+        del corrupt.data.times[2]
+        corrupt.corruption = "rows are missing"
+        self.refuses("each choice may lose", corrupt, node("b", [1]))
+        self.assertEqual(make(corrupt, node("b", [1]), source="a").source, corrupt)
+        self.assertEqual(make(corrupt, node("b", [1, 2])).source.name, "b")
+
+    def test_unreadable_position_proves_nothing(self):
+        corrupt = node("a", [], errors=["bad page"])
+        corrupt.corruption = "bad page"
+        self.assertEqual(make(corrupt, node("b", [1]), source="a").source, corrupt)
+
+    def test_no_loss_of_a_corrupt_member_goes_unreported(self):
+        rng = random.Random(SEED)
+        for _ in range(ROUNDS):
+            common = list(range(1, rng.randrange(6)))
+            source = node("a", common + [100 + i for i in range(rng.randrange(4))])
+            other = node("b", common + [200 + i for i in range(rng.randint(1, 3))])
+            for data in source.data, other.data:
+                data.base = rng.randint(0, data.applied)
+                data.entries = {i: time for i, time in data.times.items() if i > data.base}
+                data.attempts = set(data.entries)
+            other.data.times = {i: t for i, t in other.data.times.items() if rng.random() < 0.5}
+            other.corruption = "rows are missing"
+            self.assertTrue(plan.loss(source, other), (source.data, other.data))
+            self.assertFalse(plan.has_writes_of(source, other), (source.data, other.data))
+
     def test_history_with_a_gap_is_not_chosen(self):
         self.assertEqual(make(node("a", [1, None, 3]), node("b", [1, 2, 3])).source.name, "b")
 

@@ -38,7 +38,8 @@ def loss(source: Node, node: Node) -> writes.Loss:
     elif succeeds(str(source.cluster_id), node.cluster_id):
         reach = kept.inherited(node.last_index)
     is_sound = not (source.has_problem("is damaged") or kept.errors)
-    result = writes.compare(kept, node.data, reach, applies_log=is_sound)
+    is_intact = not node.corruption
+    result = writes.compare(kept, node.data, reach, applies_log=is_sound, is_intact=is_intact)
     if source.corruption:
         result.doubt = f'"{source.name}" is corrupt, and may have lost objects: {source.corruption}'
     elif result.doubt:
@@ -116,7 +117,8 @@ def has_writes_of(sound: Node, corrupt: Node) -> bool:
     """An unreadable table leaves a doubt, which a common history up to its last write settles."""
     lost = loss(sound, corrupt)
     confirmed, _ = writes.match(sound.data, corrupt.data)
-    is_covered = min(confirmed, sound.data.applied) >= corrupt.data.applied
+    # The applied index is 0 if it could not be read.
+    is_covered = 0 < corrupt.data.applied <= min(confirmed, sound.data.applied)
     return not lost.indexes and (is_covered or not lost.doubt)
 
 

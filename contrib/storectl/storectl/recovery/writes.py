@@ -182,8 +182,11 @@ def match(kept: Writes, other: Writes) -> tuple[int, set[int]]:
     return max((index for index in same if index < end), default=0), forked
 
 
-def compare(kept: Writes, other: Writes, reach: int, *, applies_log: bool) -> Loss:
-    """Return the other's writes that are lost.  kept descends from its log up to index reach."""
+def compare(kept: Writes, other: Writes, reach: int, *, applies_log: bool, is_intact: bool) -> Loss:
+    """Return the other's writes that are lost.  kept descends from its log up to index reach.
+
+    Unless the other's tables are intact, any write may have left no trace in them.
+    """
     lost, unknown = [], []
     equal = equal_tables(kept, other)
     confirmed, forked = match(kept, other)
@@ -216,6 +219,8 @@ def compare(kept: Writes, other: Writes, reach: int, *, applies_log: bool) -> Lo
         doubt = f"its log begins after index {other.base}, and these differ: {', '.join(differing)}"
     elif not lost and eventless > max(confirmed, min(reach, kept.base)):
         doubt = f"its command at index {eventless} either changed nothing or has lost its event"
+    elif not is_intact and (untraced := max(other.base, eventless)) > confirmed:
+        doubt = f"it is corrupt, and may have lost writes up to index {untraced}"
     return Loss(sorted(lost), doubt)
 
 
