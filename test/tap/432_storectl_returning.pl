@@ -103,6 +103,9 @@ for my $file (qw(backup.snapshot resources))
 	ok($size && !($mode & oct(77)), "$file is private");
 	($status) = capture('bash', '-c', "cd $top; export PGDATABASE=template1\n$recipe");
 	ok($status && $size == -s "$top/$file", "a failure is reported, and keeps $file");
+	next unless $file eq 'resources';
+	($status) = capture('bash', '-c', "cd $top\n" . $recipe =~ s/FROM 'resources'/FROM 'missing'/r);
+	isnt($status, 0, 'an import that cannot read its file fails');
 }
 
 crash('a');

@@ -133,9 +133,16 @@ await('c', q{SELECT problem ~ 'was copied' FROM store.status});
 sql('c', 'SELECT store.keep_identity()');
 my $count = 0;
 put('fork' . $count++) while sql('a', 'SELECT last_index FROM store.status') <= $last_index;
-sql('a', 'SELECT store.detach(cluster_id) FROM store.status');
-crash('c');
-start('b');
+crash(qw(a c));
+
+# As the manual says, each member is detached before the next one starts.
+for my $name (@names)
+{
+	start($name);
+	await($name, 'SELECT cluster_id IS NOT NULL FROM store.status');
+	sql($name, 'SELECT store.detach(cluster_id) FROM store.status');
+	await($name, q{SELECT state = 'detached' FROM store.status});
+}
 like(verdict(), qr/^loses .*\n(?: .*\n)*.*compacted/, 'a compacted deletion leaves a doubt');
 fails([ @recover, '--yes' ], 1, qr/forked/, 'it is not discarded without --from');
 

@@ -129,6 +129,18 @@ refuses($state, [ @rotate, 'cancel' ], 1, qr/have been issued/, 'canceling too l
 install('reissue', 'drop', 'still has a certificate of the old CA');
 
 succeeds([ @rotate, 'drop' ], 'drop');
+
+# An init that is killed before it has recorded the old CA must not have dropped it.
+overwrite("$sockets/sitecustomize.py", <<'PYTHON');
+import os, signal, sys
+def kill(event, arguments):
+    if event == "os.rename" and str(arguments[1]).endswith("/dropped-ca.crt"):
+        os.kill(os.getpid(), signal.SIGKILL)
+sys.addaudithook(kill)
+PYTHON
+is((capture('env', "PYTHONPATH=$sockets", 'storectl', @{ init('a', 'certs') }))[0],
+	'signal 9', 'init is killed as it records the dropped CA');
+is(slurp_file("$top/a/store-certs/ca.crt"), slurp_file("$top/reissue/a/ca.crt"), 'ca.crt is kept');
 install('drop', 'finish', 'still trusts the old CA');
 
 my $OLD_PEERS = q{SELECT count(*) FROM pg_stat_activity JOIN pg_stat_ssl USING (pid)
