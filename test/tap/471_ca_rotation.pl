@@ -168,5 +168,7 @@ succeeds(init('a', 'certs'), 'the current directory drops it again');
 
 system_or_bail('sh', '-c', "pg_ctl -m immediate stop -D $top/c && rm -r $top/c");
 fails(init('c', 'before'), 0, qr/does not trust the certificates of a, b/, 'an outdated new disk');
+system_or_bail('sh', '-c', "pg_ctl -m immediate stop -D $top/c && rm -r $top/c");
+fails(init('c', 'reissue'), 0, qr/old CA regain access/, 'one from the middle of the rotation');
 
 done_testing();

@@ -147,6 +147,17 @@ def confirm_trust(
     return {path: pem.encode(dropped)} if dropped else {}
 
 
+def warn_of_rotation(contents: dict[str, bytes]) -> None:
+    """A new member has no record of dropped CAs, and cannot read what the others trust."""
+    trusted = pem.parse_certificates(contents["ca.crt"], "ca.crt")
+    if len({pki.public_key(ca) for ca in trusted if ca.issuer == ca.subject}) > 1:
+        warn(
+            "this directory trusts several CAs, as during a rotation. If that has ended, the"
+            " certificates of the old CA regain access.\nIn that case, repeat the command with"
+            " the current certificate directory."
+        )
+
+
 def merge_installed(source: Bundle, bundle: Bundle, contents: dict[str, bytes]) -> Bundle:
     """Keep what a member has learned from its cluster, since the source may be outdated."""
     installed = Bundle.load(bundle.directory)
@@ -252,6 +263,8 @@ def run(options: Namespace) -> Exit:
     is_repeat = configuration.is_configured(server)
     if is_repeat:
         files = confirm_trust(bundle.directory, contents, options) | files
+    else:
+        warn_of_rotation(contents)
     if not is_repeat and not creation.is_new(server):
         confirm_adoption(server, bundle, options)
     if is_repeat and not options.foreground and server.is_running():
