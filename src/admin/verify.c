@@ -36,6 +36,7 @@
 #include "resource/owners.h"
 #include "resource/resource.h"
 #include "storage/event_history.h"
+#include "storage/history_check.h"
 #include "storage/key_store.h"
 #include "storage/row_policy.h"
 #include "storage/segment_ring.h"
@@ -70,6 +71,7 @@ typedef struct TableDigests
 	uint64		n_events;
 	uint64		n_misfits;		/* resources whose columns are not their object's */
 	bool		adds_up;		/* the resources are what was applied */
+	bool		has_gap;		/* in the history; sent as a null digest of the events */
 } TableDigests;
 
 /* How often it is told how far it is. */
@@ -92,8 +94,9 @@ typedef struct Reading
 typedef void (*RowReader) (Reading *reading, TupleDesc desc, Datum *values, bool *isnull);
 
 static void
-tell(Reading *reading)
+tell(void *arg)
 {
+	Reading    *reading = arg;
 	uint64		now_ms = monotonic_ms();
 
 	if (now_ms - reading->told_ms < TELL_MS)
@@ -266,6 +269,8 @@ digest_tables(uint64 index, uint64 floor, TableDigests *digests)
 		read_table(segment_oid("events", i), &reading, read_event);
 		read_table(segment_oid("key_events", i), &reading, read_event);
 	}
+	digests->has_gap =
+		history_find_gap(reading.snapshot, Max(floor, position.floor), tell, &reading) != NULL;
 	UnregisterSnapshot(reading.snapshot);
 
 	digests->chain = link.chain;
@@ -292,7 +297,7 @@ store_raft_digest(PG_FUNCTION_ARGS)
 
 	row_put_bigint(&row, digests.chain);
 	row_put_bigint(&row, digests.resources);
-	row_put_bigint(&row, digests.events);
+	row_put(&row, Int64GetDatum((int64) digests.events), digests.has_gap);
 	row_put_bigint(&row, digests.n_resources);
 	row_put_bigint(&row, digests.n_events);
 	row_put_bigint(&row, digests.n_misfits);
@@ -395,6 +400,7 @@ end_peer(Verdict *verdict)
 		digests->chain = number(rows, 0);
 		digests->resources = number(rows, 1);
 		digests->events = number(rows, 2);
+		digests->has_gap = peer_value(rows, 2) == NULL;
 		digests->n_resources = number(rows, 3);
 		digests->n_events = number(rows, 4);
 		digests->n_misfits = number(rows, 5);
@@ -502,6 +508,14 @@ value_of(const Verdict *verdict, Size field)
 	return *(const uint64 *) ((const char *) &verdict->digests + field);
 }
 
+/* A history with a gap must not outvote a complete one. */
+static bool
+has_value(const Verdict *verdict, Size field)
+{
+	return verdict->answered &&
+		!(field == offsetof(TableDigests, events) && verdict->digests.has_gap);
+}
+
 /* Return how many of those that answered have this value. */
 static uint32
 count_equal(const Verification *verification, Size field, uint64 value)
@@ -509,7 +523,7 @@ count_equal(const Verification *verification, Size field, uint64 value)
 	uint32		n = 0;
 
 	for (uint32 i = 0; i < verification->n_verdicts; i++)
-		n += verification->verdicts[i].answered &&
+		n += has_value(&verification->verdicts[i], field) &&
 			value_of(&verification->verdicts[i], field) == value;
 	return n;
 }
@@ -525,7 +539,7 @@ compare(Verification *verification, Size field, const char *outvoted, const char
 	{
 		const Verdict *verdict = &verification->verdicts[i];
 
-		if (!verdict->answered)
+		if (!has_value(verdict, field))
 			continue;
 		n_answered++;
 		n_most = Max(n_most, count_equal(verification, field, value_of(verdict, field)));
@@ -534,7 +548,7 @@ compare(Verification *verification, Size field, const char *outvoted, const char
 	{
 		Verdict    *verdict = &verification->verdicts[i];
 
-		if (!verdict->answered)
+		if (!has_value(verdict, field))
 			continue;
 		if (2 * n_most <= n_answered)
 			add_problem(verdict, undecided);
@@ -554,6 +568,8 @@ judge(Verification *verification)
 			continue;
 		if (!verdict->digests.adds_up)
 			add_problem(verdict, "its resources do not match its applied log entries");
+		if (verdict->digests.has_gap)
+			add_problem(verdict, "its history tables do not match its applied log entries");
 		if (verdict->digests.n_misfits > 0)
 			add_problem(verdict, psprintf(UINT64_FORMAT " of its resources have columns that do "
 														"not match their object",

@@ -17,6 +17,7 @@
 #include "cluster/server_identity.h"
 #include "cluster/standing.h"
 #include "storage/backup_file.h"
+#include "storage/cluster_data.h"
 #include "storage/history_check.h"
 #include "storage/history_jump.h"
 #include "storage/state_machine.h"
@@ -50,6 +51,7 @@ static struct
 	uint64		moved_ms;
 	char		snapshot[MAXPGPATH];	/* file to load, or empty */
 	KeptHistory kept;
+	bool		is_lossy;		/* the state or the history was corrupt */
 	const char *limitation;		/* of keeping it with the installed SQL objects, or NULL */
 }			founding;
 
@@ -255,7 +257,7 @@ write_new_cluster(void *arg)
 		load_snapshot(next);
 	log_store_reset(next);
 	incarnation_forget();
-	state_machine_jump(next->base_index, &founding.kept);
+	state_machine_jump(next->base_index, &founding.kept, founding.is_lossy);
 	epoch_begin_at_commit();
 }
 
@@ -296,7 +298,37 @@ check_digest(void *arg)
 {
 	AppliedPosition position = state_machine_position(GetActiveSnapshot());
 
-	*(bool *) arg = position.index != 0 && position.digest != state_machine_tables_digest();
+	*(bool *) arg = position.index != 0 &&
+		position.digest != state_machine_tables_digest(GetActiveSnapshot());
+}
+
+/* The index entries of lost rows would lead to missing pages, or to the rows that reuse them. */
+static void
+rebuild_state_indexes(void *arg)
+{
+	static const char *const tables[] = {"resources", "keys", "leases"};
+
+	for (int i = 0; i < lengthof(tables); i++)
+	{
+		table_reindex(table_oid(tables[i]));
+		request_note_progress(&founding.request);
+	}
+	if (cluster_data_exists())
+		table_reindex(table_oid("cluster_data"));
+}
+
+/* Tell whether rows are known to be missing or altered, and make the rest usable. */
+static bool
+salvage_state(void)
+{
+	bool		is_corrupt = false;
+	const char *problem = worker_try("checking the resources", check_digest, &is_corrupt);
+
+	if (is_corrupt || problem != NULL)
+		(void) worker_try("rebuilding the indexes", rebuild_state_indexes, NULL);
+	if (problem != NULL)
+		(void) worker_try("checking the resources", check_digest, &is_corrupt);
+	return is_corrupt;
 }
 
 static char *
@@ -320,9 +352,10 @@ found_cluster(const FormerMember *former, uint64 applied)
 	founding.kept = (KeptHistory) {0};
 	if (founding.snapshot[0] == '\0')
 	{
+		is_corrupt = salvage_state();
 		history_damage = keep_history();
-		(void) worker_try("checking the resources", check_digest, &is_corrupt);
 	}
+	founding.is_lossy = is_corrupt || history_damage != NULL;
 	worker_begin("founding a new cluster");
 	founding.limitation = history_jump_limitation();
 	founding_describe_cluster(next);

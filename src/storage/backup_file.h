@@ -44,7 +44,7 @@ typedef struct BackupOrigin
 
 /*
  * Begin a file of what a snapshot sees, bypassing row security.  For the history, the caller
- * has called history_hold() before it took the snapshot.
+ * has called history_hold() before it took the snapshot.  ERROR if the tables are corrupt.
  */
 extern BackupWriter *backup_writer_open(Snapshot snapshot, bool with_history);
 extern void backup_writer_close(BackupWriter *writer);

@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * history_check.c
- *	  Whether a member's history is fit to be inherited by a new cluster.
+ *	  Whether a member's history is fit to be saved, or inherited by a new cluster.
  *
  * Copyright (c) 2026, store contributors
  *
@@ -11,13 +11,14 @@
 
 #include "access/table.h"
 #include "common/compat.h"
-#include "executor/spi.h"
+#include "lib/integerset.h"
 #include "miscadmin.h"
 #include "storage/bufmgr.h"
 #include "storage/retention.h"
 #include "storage/segment_ring.h"
 #include "storage/table_writer.h"
 #include "utils/lsyscache.h"
+#include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
@@ -25,15 +26,14 @@
 typedef struct Names
 {
 	const char *events;
-	const char *revision;
 	const char *previous;		/* the revision of the state that an event replaced */
 	const char *current;		/* the table of current states */
 	const char *modified;		/* their revision */
 } Names;
 
-static const Names histories[] = {
-	{"events", "resource_version", "previous_version", "resources", "resource_version"},
-	{"key_events", "revision", "previous_mod_revision", "keys", "mod_revision"}
+static const Names histories[N_HISTORIES] = {
+	[HISTORY_OF_RESOURCES] = {"events", "previous_version", "resources", "resource_version"},
+	[HISTORY_OF_KEYS] = {"key_events", "previous_mod_revision", "keys", "mod_revision"}
 };
 
 static List *
@@ -118,18 +118,11 @@ history_rebuild_indexes(const RequestId *request)
 	List	   *tables = history_tables();
 	ListCell   *cell;
 
-	SPI_connect();
 	foreach(cell, tables)
 	{
-		const char *name = get_rel_name(lfirst_oid(cell));
-
-		/* Users' indexes that cannot be built go out of service first. */
-		table_inspect(lfirst_oid(cell));
-		if (SPI_execute(psprintf("REINDEX TABLE " STORE_SCHEMA ".%s", name), false, 0) < 0)
-			elog(ERROR, "could not reindex table \"%s\"", name);
+		table_reindex(lfirst_oid(cell));
 		request_note_progress(request);
 	}
-	SPI_finish();
 }
 
 /* ------------------------------------------------------------------------
@@ -165,23 +158,115 @@ read_values(Oid table, uint64 index, const RequestId *request)
 	table_reader_close(&reader);
 }
 
-/* Each state that was written above the floor, be it current or replaced, must have an event. */
-static void
-check_states(const Names *names, int64 floor)
+/* The search for states that were written above the floor, and have no event. */
+typedef struct GapSearch
 {
-	char	   *query = psprintf("SELECT written FROM (SELECT %s FROM store.%s"
-								 " UNION ALL SELECT %s FROM store.%s) AS states (written)"
-								 " WHERE written > " INT64_FORMAT
-								 " EXCEPT SELECT %s FROM store.%s",
-								 names->modified, names->current, names->previous, names->events,
-								 floor, names->revision, names->events);
-	int64		missing = table_query_number(query);
+	uint64		floor;
+	IntegerSet *revisions[N_HISTORIES]; /* of the events so far */
+	uint64		missing;		/* 0: none */
+	HistoryKind missing_in;
+} GapSearch;
 
-	if (missing != 0)
-		ereport(ERROR,
-				(errcode(ERRCODE_DATA_CORRUPTED),
-				 errmsg("table \"store.%s\" lacks revision " INT64_FORMAT,
-						names->events, missing)));
+static int
+column_of(const char *table, const char *name)
+{
+	AttrNumber	number = get_attnum(table_oid(table), name);
+
+	if (number == InvalidAttrNumber)
+		elog(ERROR, "table \"%s\" has no column \"%s\"", table, name);
+	return number - 1;
+}
+
+static void
+expect_event(GapSearch *search, HistoryKind history, const TupleTableSlot *row, int column)
+{
+	uint64		written = row->tts_isnull[column] ? 0 : DatumGetInt64(row->tts_values[column]);
+
+	if (written > search->floor && !intset_is_member(search->revisions[history], written))
+	{
+		search->missing = written;
+		search->missing_in = history;
+	}
+}
+
+/* The events come in order, so the one that wrote a replaced state has been seen. */
+static void
+search_replaced(GapSearch *search, Snapshot snapshot, RowCallback on_row, void *arg)
+{
+	uint64		last[N_HISTORIES] = {0};
+	int			previous[N_HISTORIES];
+	EventCursor event;
+
+	for (int i = 0; i < N_HISTORIES; i++)
+		previous[i] = column_of(histories[i].events, histories[i].previous);
+	event_cursor_open_recent(&event, snapshot, search->floor + 1);
+	while (search->missing == 0 && event_cursor_next(&event))
+	{
+		HistoryKind history = event.source->history;
+
+		if (event.revision > last[history])
+		{
+			intset_add_member(search->revisions[history], event.revision);
+			last[history] = event.revision;
+		}
+		expect_event(search, history, event.source->reader.slot, previous[history]);
+		on_row(arg);
+	}
+	event_cursor_close(&event);
+}
+
+static void
+search_current(GapSearch *search, HistoryKind history, Snapshot snapshot, RowCallback on_row,
+			   void *arg)
+{
+	int			modified = column_of(histories[history].current, histories[history].modified);
+	TableReader reader;
+
+	table_reader_open(&reader, table_oid(histories[history].current), snapshot);
+	while (search->missing == 0 && table_reader_next(&reader, ForwardScanDirection))
+	{
+		CHECK_FOR_INTERRUPTS();
+		expect_event(search, history, reader.slot, modified);
+		on_row(arg);
+	}
+	table_reader_close(&reader);
+}
+
+static void
+ignore_row(void *arg)
+{
+}
+
+const char *
+history_find_gap(Snapshot snapshot, uint64 floor, RowCallback on_row, void *arg)
+{
+	MemoryContext context = AllocSetContextCreate(CurrentMemoryContext, "store history check",
+												  ALLOCSET_DEFAULT_SIZES);
+	MemoryContext caller = MemoryContextSwitchTo(context);
+	GapSearch	search = {.floor = floor};
+
+	if (on_row == NULL)
+		on_row = ignore_row;
+	for (int i = 0; i < N_HISTORIES; i++)
+		search.revisions[i] = intset_create();
+	search_replaced(&search, snapshot, on_row, arg);
+	for (int i = 0; i < N_HISTORIES; i++)
+		search_current(&search, (HistoryKind) i, snapshot, on_row, arg);
+	MemoryContextSwitchTo(caller);
+	MemoryContextDelete(context);
+
+	if (search.missing != 0)
+		return psprintf("table \"store.%s\" lacks revision " UINT64_FORMAT,
+						histories[search.missing_in].events, search.missing);
+	if (!retention_is_complete(snapshot, on_row, arg))
+		return "the history that is retained by kind has lost rows";
+	return NULL;
+}
+
+static void
+note_progress(void *request)
+{
+	request_note_progress(request);
 }
 
 void
@@ -189,16 +274,12 @@ history_check_rows(const AppliedPosition *position, const RequestId *request)
 {
 	List	   *tables = history_tables();
 	ListCell   *cell;
+	const char *gap;
 
 	foreach(cell, tables)
 		read_values(lfirst_oid(cell), position->index, request);
-	for (int i = 0; i < lengthof(histories); i++)
-	{
-		check_states(&histories[i], (int64) position->floor);
-		request_note_progress(request);
-	}
-	if (!retention_is_complete(GetActiveSnapshot()))
-		ereport(ERROR,
-				(errcode(ERRCODE_DATA_CORRUPTED),
-				 errmsg("the history that is retained by kind has lost rows")));
+	gap = history_find_gap(GetActiveSnapshot(), position->floor, note_progress,
+						   unconstify(RequestId *, request));
+	if (gap != NULL)
+		ereport(ERROR, (errcode(ERRCODE_DATA_CORRUPTED), errmsg_internal("%s", gap)));
 }

@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * history_check.h
- *	  Whether a member's history is fit to be inherited by a new cluster.
+ *	  Whether a member's history is fit to be saved, or inherited by a new cluster.
  *
  * The founding member becomes the source of all Raft snapshots.  A row that cannot be read
  * would keep the others from joining, and a missing one would falsify history queries.
@@ -14,6 +14,7 @@
 #define STORE_HISTORY_CHECK_H
 
 #include "ipc/request.h"
+#include "storage/retention.h"
 #include "storage/state_machine.h"
 
 /* Read the indexes of the history tables, or rebuild them. */
@@ -22,5 +23,12 @@ extern void history_rebuild_indexes(const RequestId *request);
 
 /* Read all rows, and check that they are complete at a position. */
 extern void history_check_rows(const AppliedPosition *position, const RequestId *request);
+
+/*
+ * Describe what the retained history, or that above a floor, provably lacks; NULL: nothing.  A
+ * lost deletion above the floor shows only beside another member's history, as does the loss of
+ * part of a revision.  Row security is bypassed.  on_row may be NULL.
+ */
+extern const char *history_find_gap(Snapshot snapshot, uint64 floor, RowCallback on_row, void *arg);
 
 #endif							/* STORE_HISTORY_CHECK_H */

@@ -21,6 +21,9 @@
 /* A record is named by its base in big-endian order, so a scan finds the oldest first. */
 #define JUMP_SECTION	"history.jumps"
 
+/* A lossy jump has an empty record of the same name here, which "storectl recover" reads. */
+#define LOSSY_SECTION	"history.lossy"
+
 static bool
 append_jump(void *arg, Bytes name, Bytes value)
 {
@@ -128,7 +131,7 @@ history_jump_limitation(void)
 }
 
 uint64
-history_jump_add(uint64 base, const KeptHistory *kept)
+history_jump_add(uint64 base, const KeptHistory *kept, bool is_lossy)
 {
 	HistoryJump jump = {.base = base};
 	uint64		name = pg_hton64(base);
@@ -161,6 +164,8 @@ history_jump_add(uint64 base, const KeptHistory *kept)
 	if (cluster_data_exists())
 		cluster_data_put(JUMP_SECTION, (Bytes) {(char *) &name, sizeof(name)},
 						 (Bytes) {(char *) &jump, sizeof(jump)});
+	if (is_lossy && cluster_data_exists())
+		cluster_data_put(LOSSY_SECTION, (Bytes) {(char *) &name, sizeof(name)}, (Bytes) {"", 0});
 	return keeps_all ? kept->start.floor : base;
 }
 

@@ -43,9 +43,9 @@ extern TimestampTz history_start_time(Snapshot snapshot, const AppliedPosition *
 
 /*
  * Record a jump to a base, drop what cannot be kept, and return the floor from there on.
- * For state_machine_jump().
+ * A jump is lossy if the tables were corrupt.  For state_machine_jump().
  */
-extern uint64 history_jump_add(uint64 base, const KeptHistory *kept);
+extern uint64 history_jump_add(uint64 base, const KeptHistory *kept, bool is_lossy);
 
 /* Return what history_jump_add() drops of an intact history, as a sentence; NULL: nothing. */
 extern const char *history_jump_limitation(void);

@@ -106,7 +106,7 @@ all_accounts(List *ledgers)
 }
 
 bool
-retention_is_complete(Snapshot snapshot)
+retention_is_complete(Snapshot snapshot, RowCallback on_row, void *arg)
 {
 	List	   *ledgers = ledgers_read(snapshot);
 	int64		n_bytes = accounts_bytes(all_accounts(ledgers));
@@ -122,6 +122,7 @@ retention_is_complete(Snapshot snapshot)
 
 		are_held = n_holders > 0;
 		n_bytes -= n_holders * event_cursor_size(&event);
+		on_row(arg);
 	}
 	event_cursor_close(&event);
 	return are_held && n_bytes == 0;

@@ -46,8 +46,11 @@ extern void retention_charge(RetainedRange *range, const EventCursor *event, int
 extern bool retention_exceeds(const RetainedRange *range, const RetentionRule *rule,
 							  TimestampTz now);
 
+/* Lets the caller of a long scan report progress. */
+typedef void (*RowCallback) (void *arg);
+
 /* Tell whether the rows add up to the sizes in the accounts. */
-extern bool retention_is_complete(Snapshot snapshot);
+extern bool retention_is_complete(Snapshot snapshot, RowCallback on_row, void *arg);
 
 /* Return the OIDs of the tables, or truncate them.  Release 0.1 has none. */
 extern List *retention_tables(void);

@@ -20,6 +20,7 @@
 #include "access/htup_details.h"
 #include "access/xact.h"
 #include "common/compat.h"
+#include "miscadmin.h"
 #include "resource/hash.h"
 #include "executor/spi.h"
 #include "storage/auth_store.h"
@@ -346,6 +347,7 @@ state_machine_table_digest(const char *name, Snapshot snapshot, RowDigest row_di
 	{
 		MemoryContext caller = MemoryContextSwitchTo(reader.row_context);
 
+		CHECK_FOR_INTERRUPTS();
 		sum += row_digest(reader.slot->tts_values, reader.slot->tts_isnull);
 		MemoryContextSwitchTo(caller);
 	}
@@ -366,23 +368,23 @@ state_machine_auxiliary_digest(Snapshot snapshot)
 }
 
 uint64
-state_machine_tables_digest(void)
+state_machine_tables_digest(Snapshot snapshot)
 {
-	return state_machine_table_digest("resources", NULL, state_machine_row_digest) +
-		state_machine_table_digest("keys", NULL, key_store_row_digest) +
-		state_machine_auxiliary_digest(SnapshotSelf);
+	return state_machine_table_digest("resources", snapshot, state_machine_row_digest) +
+		state_machine_table_digest("keys", snapshot, key_store_row_digest) +
+		state_machine_auxiliary_digest(snapshot);
 }
 
 void
-state_machine_jump(uint64 index, const KeptHistory *kept)
+state_machine_jump(uint64 index, const KeptHistory *kept, bool is_lossy)
 {
 	AppliedPosition position = {.index = index};
 
 	forget_marks();
 
 	/* This also takes the leases out of the digest until the next command. */
-	position.floor = history_jump_add(index, kept);
-	position.digest = state_machine_tables_digest();
+	position.floor = history_jump_add(index, kept, is_lossy);
+	position.digest = state_machine_tables_digest(SnapshotSelf);
 	position.key_revision = position.key_floor = index;
 	state_machine_move_to(&position);
 }

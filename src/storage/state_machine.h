@@ -144,10 +144,10 @@ extern void state_machine_forget_applied(void);
  * and the apply worker is about to start anew.
  */
 struct KeptHistory;
-extern void state_machine_jump(uint64 index, const struct KeptHistory *kept);
+extern void state_machine_jump(uint64 index, const struct KeptHistory *kept, bool is_lossy);
 
-/* Compute AppliedPosition.digest from all rows, under the same conditions. */
-extern uint64 state_machine_tables_digest(void);
+/* Compute AppliedPosition.digest from all rows that a snapshot sees. */
+extern uint64 state_machine_tables_digest(Snapshot snapshot);
 
 /* Apply the protocol version that a membership entry announces. */
 extern void state_machine_apply_version(int version);

@@ -263,6 +263,19 @@ table_query_number(const char *query)
 	return isnull ? 0 : DatumGetInt64(value);
 }
 
+void
+table_reindex(Oid table)
+{
+	const char *name = get_rel_name(table);
+
+	/* Users' indexes that cannot be built go out of service first. */
+	table_inspect(table);
+	SPI_connect();
+	if (SPI_execute(psprintf("REINDEX TABLE " STORE_SCHEMA ".%s", name), false, 0) < 0)
+		elog(ERROR, "could not reindex table \"%s\"", name);
+	SPI_finish();
+}
+
 static TupleTableSlot *
 make_slot(TableWriter *writer)
 {

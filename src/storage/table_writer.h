@@ -68,6 +68,9 @@ extern void table_truncate(const char *name);
 /* Return the first number (bigint) that a query finds; 0 if that is null, or nothing. */
 extern int64 table_query_number(const char *query);
 
+/* Rebuild all indexes of a table of the store. */
+extern void table_reindex(Oid table);
+
 /*
  * Open a table for writing.  Everything is allocated in a context of its own below the
  * current memory context.  Close inserts what was gathered, and keeps the lock on the

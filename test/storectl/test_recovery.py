@@ -98,7 +98,7 @@ class Choice(unittest.TestCase):
         self.refuses("each choice may lose", corrupt, node("b", [1]))
         self.refuses("each choice may lose", corrupt)
         self.assertEqual(make(corrupt, node("b", [1]), source="a").source, corrupt)
-        self.assertRegex(plan.loss(corrupt, corrupt).doubt, "may have lost objects")
+        self.assertRegex(plan.loss(corrupt, corrupt).doubt, "may have lost data")
 
     def test_corrupt_member_may_have_compacted_more(self):
         for errors in [], ["bad page"]:

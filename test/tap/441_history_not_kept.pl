@@ -12,6 +12,7 @@ use Test::More;
 my $node = server('alone');
 my $COUNTS = q{SELECT (SELECT count(*) FROM store.event_history WHERE namespace = 'n'),
 	(SELECT count(*) FROM store.key_history)};
+my $LOSSES = q{SELECT count(*) FROM store.cluster_data WHERE section = 'history.lossy'};
 my $version = 0;
 
 # Write a resource and a key, with a value that goes to the TOAST table.
@@ -75,6 +76,7 @@ overwrite(q{'store.events_0_key'});
 unlike(found(), qr/history/, 'a corrupt index costs no history');
 is(sql($node, q{SET enable_seqscan = off; SELECT count(*) FROM store.events WHERE kind = 'Pod'}),
 	2, 'it is rebuilt');
+is(sql($node, $LOSSES), 0, 'no loss is recorded');
 
 my @damages = (
 	[ 'a missing event', qr/"store.events" lacks revision/, sub {
@@ -99,10 +101,13 @@ for my $damage (@damages)
 
 	write_version('Pod') for 1, 2;
 	$inflict->();
+	like(outcome($node, 'SELECT FROM store.snapshot_with_history()'), qr/^(?:XX001|RS503)/,
+		"$name prevents a backup");
 	like(found(), qr/The history was discarded, because it is corrupt: .*$reason/,
 		"$name is reported");
 	is(sql($node, "$COUNTS, (SELECT agrees FROM store.verify()), store.get('Pod', 'a', 'n') ? 'v'"),
 		'0|0|t|t', "$name costs the history only");
+	is(sql($node, $LOSSES), 1, "$name is recorded for storectl recover");
 }
 
 # Members with an older library may join while the SQL objects are old.

@@ -30,7 +30,7 @@ TAP_EXTRA = $(patsubst %,test/tap/%.pl, \
 	221_storectl_apply 222_manifest_reader 240_key_pages 241_snapshot 270_history_retention \
 	290_mirror 300_undelete 310_long_transactions 312_needless_snapshot 320_hot_paths \
 	341_storectl_old_members 400_second_founding 401_retirement 410_storectl_status \
-	430_storectl_recover 432_storectl_returning 433_recover_records \
+	430_storectl_recover 432_storectl_returning 433_recover_records 434_corrupt_copies \
 	440_history_survives 442_cutover_resumes \
 	450_restore_resumed 451_snapshot_files 460_upgrade_guards 463_outdated_upgrade \
 	464_debian_layout 470_existing_ca 471_ca_rotation 480_operator_torture 510_watch_failover \

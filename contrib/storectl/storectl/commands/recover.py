@@ -198,7 +198,13 @@ def found_cluster(source: Node, options: Namespace) -> None:
         query = "SELECT store.recover_without_quorum(cluster_id) FROM store.status"
     source.session.connection.notices = FoundingNotices()
     source.session.run_long(f'founding a new cluster on "{source.name}"', query)
-    wait_for(lambda: None if source.session.is_serving() else "no leader yet", options.timeout)
+
+    def obstacle() -> str | None:
+        if source.session.is_serving():
+            return None
+        return source.session.status()["problem"] or "no leader yet"
+
+    wait_for(obstacle, options.timeout)
 
 
 def execute(chosen: Plan, options: Namespace) -> None:

@@ -41,7 +41,11 @@ def loss(source: Node, node: Node) -> writes.Loss:
     is_intact = not node.corruption
     result = writes.compare(kept, node.data, reach, applies_log=is_sound, is_intact=is_intact)
     if source.corruption:
-        result.doubt = f'"{source.name}" is corrupt, and may have lost objects: {source.corruption}'
+        result.doubt = f'"{source.name}" is corrupt, and may have lost data: {source.corruption}'
+    elif node.cluster_id != source.cluster_id and kept.lossy_base > node.data.lossy_base:
+        result.doubt = (
+            f'"{node.name}" may have more, because "{source.name}" was recovered from corrupt data'
+        )
     elif result.doubt:
         result.doubt = f'"{node.name}" may have more, because {result.doubt}'
     if follows(source, node):

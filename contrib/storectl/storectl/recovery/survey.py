@@ -32,11 +32,11 @@ EARLIER_RUN = """
     WHERE rolsuper AND application_name = %s AND state = 'active' AND pid <> pg_backend_pid()
         AND query ~ '^SELECT store\\.'
 """
-MISMATCH = "its resources do not match its applied log entries"
+MISMATCH = "its tables do not match its applied log entries"
 CHECK_ACTIVE = f"""
     SELECT '{MISMATCH}' FROM store.status,
         store_internal.raft_digest(applied_index, compacted_revision)
-    WHERE NOT adds_up OR misfits > 0
+    WHERE NOT adds_up OR misfits > 0 OR events_digest IS NULL
 """
 # A detached node verifies only itself.  "agrees" is null if it could not read its tables.
 CHECK_DETACHED = f"""

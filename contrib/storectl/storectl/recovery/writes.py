@@ -49,6 +49,7 @@ JUMPS = """
     SELECT name AS base, substr(value, 1, 8) AS last FROM store.cluster_data
     WHERE section = 'history.jumps'
 """
+LOSSY_JUMPS = "SELECT name AS base FROM store.cluster_data WHERE section = 'history.lossy'"
 
 # Operation, time, key lengths and argument of CommandHeader in src/protocol/command.c.
 HEADER = struct.Struct("=xB22xq30x5Hq8x")
@@ -74,6 +75,7 @@ class Writes:
     logged: dict[int, str] = field(default_factory=dict)  # the writes that only the log shows
     digests: dict[str, int | None] = field(default_factory=dict)  # of the TABLES
     jumps: dict[int, int] = field(default_factory=dict)  # a cluster's base: last inherited index
+    lossy_base: int = 0  # of the last cluster that was founded from corrupt tables
     errors: list[str] = field(default_factory=list)
 
     def times_at(self, index: int) -> set[int]:
@@ -137,6 +139,8 @@ def read_records(session: Session, writes: Writes) -> None:
     for row in session.rows(JUMPS):
         base = int.from_bytes(row["base"], "big")
         writes.jumps[base] = int.from_bytes(row["last"], sys.byteorder)
+    bases = (int.from_bytes(row["base"], "big") for row in session.rows(LOSSY_JUMPS))
+    writes.lossy_base = max(bases, default=0)
 
 
 def read(session: Session) -> Writes:

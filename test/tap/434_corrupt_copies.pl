@@ -1,0 +1,150 @@
+# A member that has silently lost rows replaces neither a backup nor a sound member.
+
+use strict;
+use warnings;
+
+use Borrowed qw(program);
+use InitCluster qw(deploy port crash start sql);
+use PostgreSQL::Test::Utils;
+use StoreCluster;
+use Storectl qw(capture succeeds fails);
+use StorectlGuards qw(refuses files overwrite);
+use Test::More;
+
+my ($top, @names) = deploy();
+my @recover = ('recover', '--yes', '--timeout', $PostgreSQL::Test::Utils::timeout_default);
+my $backup = sub { files("$top/backup") };
+my $RETAINED = 'SELECT count(*) FROM store.retained_events_all';
+my $PUT_KEY = q{SELECT op FROM store.import('{"key": "aw==", "value": "dg=="}')};
+my $DETACH = 'SELECT store.detach(cluster_id) FROM store.status';
+my $VERIFY = 'SELECT member, agrees, problem FROM store.verify() ORDER BY 1';
+my $GAP = 'f|its history tables do not match its applied log entries';
+local $ENV{STORECTL_CERTS} = "$top/certs/admin";
+
+sub await
+{
+	my ($name, $query) = @_;
+
+	return StoreCluster::poll("$name: $query", sub { sql($name, $query) eq 't' });
+}
+
+sub catch_up { my (@all) = @_; await($_, 'SELECT store.barrier() > 0') for @all; return }
+
+sub put
+{
+	my ($name) = @_;
+
+	return await('a', 'SELECT count(store.put(' . StoreCluster::configmap($name, 1) . ')) = 1');
+}
+
+sub keep_history_for
+{
+	my ($time) = @_;
+
+	for my $name (@names)
+	{
+		sql($name, "ALTER SYSTEM SET store.history_retention = '$time'");
+		await($name,
+			"SELECT pg_reload_conf() AND current_setting('store.history_retention') = '$time'");
+	}
+	return;
+}
+
+# Hide rows of a table, and return the function that puts them back.
+sub lose
+{
+	my ($name, $table, $condition) = @_;
+	my $insist = sub {
+		my $error = sql($name, "SET allow_system_table_mods = on; $_[0]");
+		return $error eq '' || die $error;
+	};
+
+	$insist->("CREATE TABLE lost AS SELECT * FROM $table WHERE $condition;"
+		  . " DELETE FROM $table WHERE $condition");
+	return sub { $insist->("INSERT INTO $table TABLE lost; DROP TABLE lost") };
+}
+
+# Replace the file of one of a's tables.  Its indexes stay as they are.
+sub replace_file
+{
+	my ($table, $content) = @_;
+	my $path = sql('a', "SELECT pg_relation_filepath('$table')");
+
+	capture(qw(pg_ctl stop -D), "$top/a");
+	overwrite("$top/a/$path", $content);
+	return start('a');
+}
+
+sub save
+{
+	my ($name, @more) = @_;
+
+	return [ qw(snapshot save), "$top/backup", '--dsn=host=127.0.0.1 port=' . port($name), @more ];
+}
+
+catch_up(@names);
+sql('a', q{SELECT store.retain('ConfigMap', '1 day'), store.set_quota('/q/', 7)});
+sql('a', $PUT_KEY);
+put('old');
+keep_history_for('1s');
+await('a', "SELECT ($RETAINED) = 1");
+keep_history_for('1h');
+put($_) for qw(new newer);
+catch_up(@names);
+succeeds(save('a', '--history'), 'a sound member is saved');
+is(sql('a', 'SELECT count(*) > 0 FROM store.export()'), 't', 'and exported without a warning');
+
+my @etcdctl = (program('etcdctl'), "--cacert=$top/certs/ca.crt",
+	"--cert=$top/certs/admin/client.crt", "--key=$top/certs/admin/client.key",
+	'--endpoints=' . sql('a', 'SELECT store_internal.raft_client_urls()'));
+for my $loss ([ resources => q{name = 'old'} ], [ keys => 'true' ],
+	[ cluster_data => q{section = 'auth.quota'} ])
+{
+	my ($table, $condition) = @$loss;
+	my $repair = lose('a', "store.$table", $condition);
+
+	refuses($backup, save('a'), 1, qr/corrupt member "a"/, "a backup without a row of $table");
+	like((capture(@etcdctl, qw(snapshot save), "$top/etcd"))[2], qr/^Error.*corrupt/m, 'etcdctl');
+	like(sql('a', 'SELECT count(*) > 0 FROM store.export()'), qr/^t\nWARNING.*may be missing/,
+		'an export warns');
+	$repair->();
+}
+
+# Two members with the same gap do not outvote the third.
+my $segment = q{SELECT tableoid::regclass FROM store.events WHERE name = 'new'};
+my @repairs = map { lose($_, sql($_, $segment), q{name = 'new'}) } qw(b c);
+is(sql('a', $VERIFY), "a|t|\nb|$GAP\nc|$GAP", 'verify finds a lost event');
+$_->() for @repairs;
+
+replace_file('store.retained_events_all', "\0" x 8192);
+catch_up(@names);
+is(sql($_, $VERIFY), "a|$GAP\nb|t|\nc|t|", "verify on $_ finds lost retained history") for qw(a b);
+refuses($backup, save('a', '--history'), 1, qr/has lost rows/, 'a backup of that history');
+succeeds(save('a'), 'the state alone can be saved');
+
+crash('c');
+sql('b', $DETACH);
+await('a', 'SELECT leader IS NULL FROM store.status');
+for my $state (qw(active detached))
+{
+	fails([ @recover, qw(--dry-run --from a) ], 1, qr/"a" is corrupt.*--from b/s,
+		"the $state member without that history is refused");
+	sql('a', $DETACH);
+}
+fails(\@recover, 4, qr/founding a new cluster on "b"/, 'the sound member is chosen');
+is(sql('a', $RETAINED), 1, 'the retained history is back');
+
+# a is recovered alone, without its keys.  Then b returns.
+sql('b', 'CHECKPOINT');
+crash('b');
+replace_file('store.keys', '');
+fails([ @recover, qw(--from a) ], 4, qr/may be missing or altered/, 'a truncated table');
+is(sql('a', $PUT_KEY), 'Created', 'its indexes have forgotten the lost row');
+start('b');
+await('b', q{SELECT problem ~ 'was replaced' FROM store.status});
+like(refuses(sub { sql('b', 'SELECT cluster_id FROM store.status') },
+		\@recover, 1, qr/--from/, 'a returning sound member'),
+	qr/"b" may have more, because "a" was recovered from corrupt data/, 'the doubt is explained');
+fails([ @recover, qw(--from a) ], 4, qr/"b" is joining/, 'it is rebuilt on request');
+
+done_testing();
