@@ -269,12 +269,12 @@ digest_tables(uint64 index, uint64 floor, TableDigests *digests)
 		read_table(segment_oid("events", i), &reading, read_event);
 		read_table(segment_oid("key_events", i), &reading, read_event);
 	}
-	digests->has_gap =
+	digests->adds_up = (digests->resources == position.digest);
+	digests->has_gap = digests->adds_up &&
 		history_find_gap(reading.snapshot, Max(floor, position.floor), tell, &reading) != NULL;
 	UnregisterSnapshot(reading.snapshot);
 
 	digests->chain = link.chain;
-	digests->adds_up = (digests->resources == position.digest);
 	digests->resources += link.digest - position.digest;
 }
 

@@ -143,7 +143,10 @@ check_history(void *arg)
 {
 	AppliedPosition position = state_machine_position(GetActiveSnapshot());
 
-	history_check_rows(&position, &founding.request);
+	/* Corrupt states prove nothing about the events, which may be all that is left of them. */
+	uint64		floor = founding.is_lossy ? position.index : position.floor;
+
+	history_check_rows(floor, position.index, &founding.request);
 	founding.kept = (KeptHistory) {position.index, {position.floor, DT_NOEND}};
 }
 
@@ -352,7 +355,7 @@ found_cluster(const FormerMember *former, uint64 applied)
 	founding.kept = (KeptHistory) {0};
 	if (founding.snapshot[0] == '\0')
 	{
-		is_corrupt = salvage_state();
+		founding.is_lossy = is_corrupt = salvage_state();
 		history_damage = keep_history();
 	}
 	founding.is_lossy = is_corrupt || history_damage != NULL;

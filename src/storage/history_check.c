@@ -11,14 +11,14 @@
 
 #include "access/table.h"
 #include "common/compat.h"
-#include "lib/integerset.h"
 #include "miscadmin.h"
+#include "resource/hash.h"
 #include "storage/bufmgr.h"
+#include "storage/history_jump.h"
 #include "storage/retention.h"
 #include "storage/segment_ring.h"
 #include "storage/table_writer.h"
 #include "utils/lsyscache.h"
-#include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
@@ -158,14 +158,19 @@ read_values(Oid table, uint64 index, const RequestId *request)
 	table_reader_close(&reader);
 }
 
-/* The search for states that were written above the floor, and have no event. */
-typedef struct GapSearch
+/*
+ * Each event but a deletion writes one state, which is either current or replaced by one later
+ * event.  So the hashed revisions of the events and of the states above a floor have equal sums.
+ */
+typedef struct Balance
 {
+	Snapshot	snapshot;
 	uint64		floor;
-	IntegerSet *revisions[N_HISTORIES]; /* of the events so far */
-	uint64		missing;		/* 0: none */
-	HistoryKind missing_in;
-} GapSearch;
+	RowCallback on_row;
+	void	   *arg;
+	uint64		events[N_HISTORIES];
+	uint64		states[N_HISTORIES];
+} Balance;
 
 static int
 column_of(const char *table, const char *name)
@@ -177,57 +182,58 @@ column_of(const char *table, const char *name)
 	return number - 1;
 }
 
-static void
-expect_event(GapSearch *search, HistoryKind history, const TupleTableSlot *row, int column)
+static uint64
+hash_revision(const Balance *balance, const TupleTableSlot *row, int column)
 {
-	uint64		written = row->tts_isnull[column] ? 0 : DatumGetInt64(row->tts_values[column]);
+	uint64		revision = row->tts_isnull[column] ? 0 : DatumGetInt64(row->tts_values[column]);
 
-	if (written > search->floor && !intset_is_member(search->revisions[history], written))
-	{
-		search->missing = written;
-		search->missing_in = history;
-	}
+	return revision > balance->floor ? digest_bytes(0, &revision, sizeof(revision)) : 0;
 }
 
-/* The events come in order, so the one that wrote a replaced state has been seen. */
-static void
-search_replaced(GapSearch *search, Snapshot snapshot, RowCallback on_row, void *arg)
+static bool
+is_deletion(HistoryKind history, const TupleTableSlot *event)
 {
-	uint64		last[N_HISTORIES] = {0};
+	if (history == HISTORY_OF_KEYS)
+		return DatumGetBool(event->tts_values[KEY_EVENTS_DELETED]);
+	return bytes_compare(bytes_from_datum(event->tts_values[EVENTS_TYPE]),
+						 bytes_from_string(event_type_name(EVENT_DELETED))) == 0;
+}
+
+/* This reads by the primary keys, as a backup does, so it notices what they lack. */
+static void
+add_events(Balance *balance)
+{
 	int			previous[N_HISTORIES];
 	EventCursor event;
 
 	for (int i = 0; i < N_HISTORIES; i++)
 		previous[i] = column_of(histories[i].events, histories[i].previous);
-	event_cursor_open_recent(&event, snapshot, search->floor + 1);
-	while (search->missing == 0 && event_cursor_next(&event))
+	event_cursor_open_recent(&event, balance->snapshot, balance->floor + 1);
+	while (event_cursor_next(&event))
 	{
 		HistoryKind history = event.source->history;
+		const TupleTableSlot *row = event.source->reader.slot;
 
-		if (event.revision > last[history])
-		{
-			intset_add_member(search->revisions[history], event.revision);
-			last[history] = event.revision;
-		}
-		expect_event(search, history, event.source->reader.slot, previous[history]);
-		on_row(arg);
+		if (!is_deletion(history, row))
+			balance->events[history] += hash_revision(balance, row, 0);
+		balance->states[history] += hash_revision(balance, row, previous[history]);
+		balance->on_row(balance->arg);
 	}
 	event_cursor_close(&event);
 }
 
 static void
-search_current(GapSearch *search, HistoryKind history, Snapshot snapshot, RowCallback on_row,
-			   void *arg)
+add_current_states(Balance *balance, HistoryKind history)
 {
 	int			modified = column_of(histories[history].current, histories[history].modified);
 	TableReader reader;
 
-	table_reader_open(&reader, table_oid(histories[history].current), snapshot);
-	while (search->missing == 0 && table_reader_next(&reader, ForwardScanDirection))
+	table_reader_open(&reader, table_oid(histories[history].current), balance->snapshot);
+	while (table_reader_next(&reader, ForwardScanDirection))
 	{
 		CHECK_FOR_INTERRUPTS();
-		expect_event(search, history, reader.slot, modified);
-		on_row(arg);
+		balance->states[history] += hash_revision(balance, reader.slot, modified);
+		balance->on_row(balance->arg);
 	}
 	table_reader_close(&reader);
 }
@@ -240,25 +246,19 @@ ignore_row(void *arg)
 const char *
 history_find_gap(Snapshot snapshot, uint64 floor, RowCallback on_row, void *arg)
 {
-	MemoryContext context = AllocSetContextCreate(CurrentMemoryContext, "store history check",
-												  ALLOCSET_DEFAULT_SIZES);
-	MemoryContext caller = MemoryContextSwitchTo(context);
-	GapSearch	search = {.floor = floor};
+	Balance		balance = {snapshot, floor, on_row ? on_row : ignore_row, arg};
+	uint64		lossy_base = history_jump_lossy_base(snapshot);
 
-	if (on_row == NULL)
-		on_row = ignore_row;
+	/* States from before a lossy jump may be gone, while their events are kept. */
+	balance.floor = Max(floor, lossy_base);
+	add_events(&balance);
 	for (int i = 0; i < N_HISTORIES; i++)
-		search.revisions[i] = intset_create();
-	search_replaced(&search, snapshot, on_row, arg);
-	for (int i = 0; i < N_HISTORIES; i++)
-		search_current(&search, (HistoryKind) i, snapshot, on_row, arg);
-	MemoryContextSwitchTo(caller);
-	MemoryContextDelete(context);
-
-	if (search.missing != 0)
-		return psprintf("table \"store.%s\" lacks revision " UINT64_FORMAT,
-						histories[search.missing_in].events, search.missing);
-	if (!retention_is_complete(snapshot, on_row, arg))
+	{
+		add_current_states(&balance, (HistoryKind) i);
+		if (balance.events[i] != balance.states[i])
+			return psprintf("table \"store.%s\" has lost rows", histories[i].events);
+	}
+	if (!retention_is_complete(snapshot, balance.on_row, arg))
 		return "the history that is retained by kind has lost rows";
 	return NULL;
 }
@@ -270,15 +270,15 @@ note_progress(void *request)
 }
 
 void
-history_check_rows(const AppliedPosition *position, const RequestId *request)
+history_check_rows(uint64 floor, uint64 index, const RequestId *request)
 {
 	List	   *tables = history_tables();
 	ListCell   *cell;
 	const char *gap;
 
 	foreach(cell, tables)
-		read_values(lfirst_oid(cell), position->index, request);
-	gap = history_find_gap(GetActiveSnapshot(), position->floor, note_progress,
+		read_values(lfirst_oid(cell), index, request);
+	gap = history_find_gap(GetActiveSnapshot(), floor, note_progress,
 						   unconstify(RequestId *, request));
 	if (gap != NULL)
 		ereport(ERROR, (errcode(ERRCODE_DATA_CORRUPTED), errmsg_internal("%s", gap)));

@@ -21,13 +21,14 @@
 extern void history_check_indexes(const RequestId *request);
 extern void history_rebuild_indexes(const RequestId *request);
 
-/* Read all rows, and check that they are complete at a position. */
-extern void history_check_rows(const AppliedPosition *position, const RequestId *request);
+/* Read all rows, and check that they are complete from a floor to the applied index. */
+extern void history_check_rows(uint64 floor, uint64 index, const RequestId *request);
 
 /*
- * Describe what the retained history, or that above a floor, provably lacks; NULL: nothing.  A
- * lost deletion above the floor shows only beside another member's history, as does the loss of
- * part of a revision.  Row security is bypassed.  on_row may be NULL.
+ * Describe what the retained history, or that above a floor, provably lacks; NULL: nothing.
+ * The current states must be sound.  Events that leave no trace in other rows, such as the
+ * deletion of a state from before the floor, can be checked only against another member.
+ * Row security is bypassed.  on_row may be NULL.
  */
 extern const char *history_find_gap(Snapshot snapshot, uint64 floor, RowCallback on_row, void *arg);
 

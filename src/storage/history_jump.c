@@ -21,7 +21,7 @@
 /* A record is named by its base in big-endian order, so a scan finds the oldest first. */
 #define JUMP_SECTION	"history.jumps"
 
-/* A lossy jump has an empty record of the same name here, which "storectl recover" reads. */
+/* A lossy jump has an empty record of the same name here.  "storectl recover" reads it, too. */
 #define LOSSY_SECTION	"history.lossy"
 
 static bool
@@ -182,6 +182,22 @@ history_jump_base(Snapshot snapshot)
 
 	list_free_deep(jumps);
 	return base;
+}
+
+static bool
+note_name(void *last, Bytes name, Bytes value)
+{
+	retention_decode(name.data, name.length, last, sizeof(uint64));
+	return true;
+}
+
+uint64
+history_jump_lossy_base(Snapshot snapshot)
+{
+	uint64		last = 0;
+
+	cluster_data_scan(snapshot, LOSSY_SECTION, note_name, &last);
+	return pg_ntoh64(last);
 }
 
 uint64

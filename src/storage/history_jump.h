@@ -53,6 +53,9 @@ extern const char *history_jump_limitation(void);
 /* Return the base of the last jump, or 0. */
 extern uint64 history_jump_base(Snapshot snapshot);
 
+/* Return the base of the last lossy jump, or 0. */
+extern uint64 history_jump_lossy_base(Snapshot snapshot);
+
 /* Return the lowest revision from which a client may resume. */
 extern uint64 history_resume_floor(Snapshot snapshot, const AppliedPosition *position);
 

@@ -58,5 +58,6 @@ ok( IPC::Run::run(
 		],
 		'<', \undef, '>&', sub { note($_[0]); }),
 	'the store answers like an etcd');
+$cluster->is_verified('its keys and history are consistent afterwards');
 
 done_testing();

@@ -295,7 +295,7 @@ class Records(unittest.TestCase):
 
     def test_keys_of_a_revoked_lease_are_lost(self):
         other = node("b", [1, 2], logged={2: writes.LEASE})
-        writes.read_history(Mock(rows=lambda _: [{"index": 2, "time": 2}]), other.data)
+        writes.read_history(Mock(rows=lambda _: [{"index": 2, "time": 2, "count": 1}]), other.data)
         self.assertEqual(plan.loss(node("a", [1]), other).indexes, [2])
 
     def test_every_method_is_classified(self):

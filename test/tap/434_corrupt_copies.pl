@@ -85,6 +85,7 @@ sub save
 catch_up(@names);
 sql('a', q{SELECT store.retain('ConfigMap', '1 day'), store.set_quota('/q/', 7)});
 sql('a', $PUT_KEY);
+sql('a', qq{SELECT store_internal.etcd_call('KV/Put', '\\x0a013$_')}) for 1, 2;
 put('old');
 keep_history_for('1s');
 await('a', "SELECT ($RETAINED) = 1");
@@ -115,6 +116,18 @@ my $segment = q{SELECT tableoid::regclass FROM store.events WHERE name = 'new'};
 my @repairs = map { lose($_, sql($_, $segment), q{name = 'new'}) } qw(b c);
 is(sql('a', $VERIFY), "a|t|\nb|$GAP\nc|$GAP", 'verify finds a lost event');
 $_->() for @repairs;
+
+# Only a comparison shows that part of a deletion of old keys is missing.
+capture(@etcdctl, qw(del 1 3));
+catch_up(@names);
+$segment = 'SELECT tableoid::regclass FROM store.key_events WHERE ordinal = 1';
+my $repair = lose('a', sql('a', $segment), 'ordinal = 1');
+sql($_, $DETACH) for @names;
+like(fails([ @recover, '--dry-run' ], 0, qr/founded from "[bc]"/, 'a complete history is chosen'),
+	qr/--from a .*\n.*lacks events at index/, 'the gap is named');
+$repair->();
+sql($_, 'SELECT store.keep_identity()') for @names;
+catch_up(@names);
 
 replace_file('store.retained_events_all', "\0" x 8192);
 catch_up(@names);

@@ -79,11 +79,20 @@ is(sql($node, q{SET enable_seqscan = off; SELECT count(*) FROM store.events WHER
 is(sql($node, $LOSSES), 0, 'no loss is recorded');
 
 my @damages = (
-	[ 'a missing event', qr/"store.events" lacks revision/, sub {
+	[ 'a missing event', qr/"store.events" has lost rows/, sub {
 		insist('DELETE FROM store.events WHERE resource_version = (SELECT min(resource_version)
 			FROM store.events)') } ],
-	[ 'missing events of keys', qr/"store.key_events" lacks revision/,
+	[ 'missing events of keys', qr/"store.key_events" has lost rows/,
 		sub { insist('TRUNCATE store.key_events') } ],
+	[ 'a missing part of a revision', qr/"store.events" has lost rows/, sub {
+		sql($node, q{SELECT FROM store.put(object('Pod', 'n', 'b'))});
+		sql($node, q{UPDATE store.writable_resources SET object = object || '{"x": 1}'
+			WHERE kind = 'Pod'});
+		insist('DELETE FROM store.events WHERE ordinal = 1') } ],
+	[ 'a missing deletion', qr/"store.events" has lost rows/, sub {
+		sql($node, q{SELECT FROM store.put(object('Pod', 'n', 'b')), store.barrier()});
+		sql($node, q{SELECT FROM store.delete('Pod', 'b', 'n')});
+		insist(q{DELETE FROM store.events WHERE type = 'DELETED'}) } ],
 	[ 'missing retained rows', qr/retained by kind has lost rows/,
 		sub { retain_one(); insist('TRUNCATE store.retained_key_events') } ],
 	[ 'a corrupt segment', qr/invalid page/, sub { overwrite(segment()) } ],
@@ -109,6 +118,11 @@ for my $damage (@damages)
 		'0|0|t|t', "$name costs the history only");
 	is(sql($node, $LOSSES), 1, "$name is recorded for storectl recover");
 }
+
+write_version('Pod');
+insist(q{DELETE FROM store.keys WHERE kind = 'Pod'});
+unlike(found(), qr/history/, 'a lost key costs no history');
+is(sql($node, "$COUNTS, (SELECT agrees FROM store.verify())"), '1|1|t', 'its event is no fault');
 
 # Members with an older library may join while the SQL objects are old.
 for my $release ('0.1', '0.2')

@@ -69,6 +69,7 @@ class Writes:
     base: int = 0  # and the log after this one
     chain: int = 0
     times: dict[int, int | None] = field(default_factory=dict)  # None if only a row is left
+    counts: dict[int, int] = field(default_factory=dict)  # of the events of each write
     entries: dict[int, int] = field(default_factory=dict)  # with commands that changed nothing
     attempts: set[int] = field(default_factory=set)  # applied commands that can leave an event
     unapplied: set[int] = field(default_factory=set)
@@ -121,8 +122,9 @@ def read_log(session: Session, writes: Writes) -> None:
 
 
 def read_history(session: Session, writes: Writes) -> None:
-    for row in session.rows(f"SELECT index, max(time) AS time FROM ({CHANGES}) AS c GROUP BY 1"):
-        writes.times[row["index"]] = row["time"]
+    query = f"SELECT index, max(time) AS time, count(time) FROM ({CHANGES}) AS c GROUP BY 1"
+    for row in session.rows(query):
+        writes.times[row["index"]], writes.counts[row["index"]] = row["time"], row["count"]
         writes.logged.pop(row["index"], None)  # the revocation of a lease can delete keys
 
 
@@ -162,7 +164,9 @@ def read(session: Session) -> Writes:
 def is_gap(kept: Writes, other: Writes, index: int) -> bool:
     """Tell whether a write is in the other's history, and should be in the kept one too."""
     is_recorded = other.times[index] is not None and index not in other.logged
-    return is_recorded and kept.floor < index <= kept.applied and kept.times.get(index) is None
+    is_short = kept.counts.get(index, 0) < other.counts.get(index, 0)
+    is_lacking = kept.times.get(index) is None or is_short
+    return is_recorded and kept.floor < index <= kept.applied and is_lacking
 
 
 def equal_tables(kept: Writes, other: Writes) -> set[str]:
@@ -214,7 +218,7 @@ def compare(kept: Writes, other: Writes, reach: int, *, applies_log: bool, is_in
     if other.errors:
         doubt = f"not all of its writes could be read: {other.errors[0]}"
     elif gaps := [index for index in other.times if is_gap(kept, other, index) and not lost]:
-        doubt = f"the chosen history lacks index {gaps[0]}"
+        doubt = f"the chosen history lacks events at index {gaps[0]}"
     elif other.floor > confirmed:
         doubt = f"its history was compacted up to index {other.floor}"
     elif unknown and max(unknown) > confirmed:
