@@ -6,7 +6,7 @@ use warnings;
 use FindBin;
 use lib "$FindBin::RealBin/lib";
 
-use InitCluster qw(deploy port crash start sql);
+use InitCluster qw(deploy port crash start sql await);
 use PostgreSQL::Test::Utils;
 use StoreCluster;
 use Storectl qw(capture succeeds fails);
@@ -17,13 +17,6 @@ my ($top, @names) = deploy();
 my @recover = ('recover', '--timeout', $PostgreSQL::Test::Utils::timeout_default);
 my $directory = sub { files("$top/certs") };
 local $ENV{STORECTL_CERTS} = "$top/certs/admin";
-
-sub await
-{
-	my ($name, $query) = @_;
-
-	return StoreCluster::poll("$name: $query", sub { sql($name, $query) eq 't' });
-}
 
 sub put { my ($name) = @_; return 'SELECT store.put(' . StoreCluster::configmap($name, 1) . ')' }
 

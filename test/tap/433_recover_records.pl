@@ -7,7 +7,7 @@ use warnings;
 use FindBin;
 use lib "$FindBin::RealBin/lib";
 
-use InitCluster qw(deploy crash start sql);
+use InitCluster qw(deploy crash start sql await catch_up);
 use PostgreSQL::Test::Utils;
 use StoreCluster;
 use Storectl qw(capture succeeds fails);
@@ -17,15 +17,6 @@ my ($top, @names) = deploy();
 my @recover = ('recover', '--timeout', $PostgreSQL::Test::Utils::timeout_default);
 my $NOTHING = "loses nothing that a reachable member has\n";
 local $ENV{STORECTL_CERTS} = "$top/certs/admin";
-
-sub await
-{
-	my ($name, $query) = @_;
-
-	return StoreCluster::poll("$name: $query", sub { sql($name, $query) eq 't' });
-}
-
-sub catch_up { my (@all) = @_; await($_, 'SELECT store.barrier() > 0') for @all; return }
 
 # Add a lease, a user and a quota that are named by a digit.
 sub add_records

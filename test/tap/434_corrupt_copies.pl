@@ -4,7 +4,7 @@ use strict;
 use warnings;
 
 use Borrowed qw(program);
-use InitCluster qw(deploy port crash start sql);
+use InitCluster qw(deploy port crash start sql await catch_up);
 use PostgreSQL::Test::Utils;
 use StoreCluster;
 use Storectl qw(capture succeeds fails);
@@ -20,15 +20,6 @@ my $DETACH = 'SELECT store.detach(cluster_id) FROM store.status';
 my $VERIFY = 'SELECT member, agrees, problem FROM store.verify() ORDER BY 1';
 my $GAP = 'f|its history tables do not match its applied log entries';
 local $ENV{STORECTL_CERTS} = "$top/certs/admin";
-
-sub await
-{
-	my ($name, $query) = @_;
-
-	return StoreCluster::poll("$name: $query", sub { sql($name, $query) eq 't' });
-}
-
-sub catch_up { my (@all) = @_; await($_, 'SELECT store.barrier() > 0') for @all; return }
 
 sub put
 {

@@ -9,9 +9,10 @@ use Exporter qw(import);
 use File::Basename;
 use PostgreSQL::Test::Cluster;
 use PostgreSQL::Test::Utils;
+use StoreCluster;
 use Storectl qw(capture succeeds);
 
-our @EXPORT_OK = qw(deploy port crash start sql);
+our @EXPORT_OK = qw(deploy port crash start sql await catch_up);
 
 my @names = qw(a b c);
 my ($top, %port);
@@ -34,6 +35,15 @@ sub sql
 
 	return "$out$err" =~ s/\n$//rx;
 }
+
+sub await
+{
+	my ($name, $query) = @_;
+
+	return StoreCluster::poll("$name: $query", sub { sql($name, $query) eq 't' });
+}
+
+sub catch_up { my (@all) = @_; await($_, 'SELECT store.barrier() > 0') for @all; return }
 
 # Return the directory of the members, their sockets and "certs", and the members' names.
 sub deploy
