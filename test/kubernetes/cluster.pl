@@ -208,7 +208,7 @@ for my $case ([ protobuf => 'application/vnd.kubernetes.protobuf' ], [ json => '
 	works($format, "apply $_", 'apply', '-f', "scripts/demo-data/$_.jsonl")
 	  for qw(shop platform observability);
 	works($format, 'create a kind', qw(create -f -), $DEFINITION);
-	works($format, 'wait for it', qw(wait --for=condition=Established crd/gadgets.example.com));
+	StoreCluster::poll('the kind', sub { defined kubectl($format, qw(get gadgets.example.com)) });
 	StoreCluster::poll('controllers to make Pods', sub { count($format, qw(pods -n shop)) == 9 });
 	works($format, 'server-side apply', qw(apply --server-side -f -), gadget(0));
 	works($format, 'scale', qw(scale deployment/frontend -n shop --replicas=5));

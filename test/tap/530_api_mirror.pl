@@ -197,7 +197,7 @@ spec:
   - {name: v1, served: true, storage: true,
      schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}}
 YAML
-$kubernetes->kubectl(qw(wait --for=condition=established crd/widgets.example.com));
+$kubernetes->await_kind('widgets.example.com');
 apply("---\n{apiVersion: example.com/v1, kind: Widget, metadata: {name: w}, size: 1.5}\n");
 wait_for_mirror(q{EXISTS (SELECT FROM store.objects WHERE (origin, kind) = ('/prod', 'Widget'))});
 is(sql(qq{SELECT path, manager FROM store.changes('$before', kind => 'Secret', origin => '/prod')}),

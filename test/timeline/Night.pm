@@ -123,7 +123,7 @@ sub play
 	$kubernetes->start_controllers('--controllers=*,-nodelifecycle',
 		'--horizontal-pod-autoscaler-sync-period=2s');
 	kubectl(qw(apply -f -), \($SHOP . "---\n" . sprintf($SETTINGS, '60s', 'hunter2')));
-	kubectl(qw(wait --for=condition=established crd/caches.example.com));
+	$kubernetes->await_kind('caches.example.com');
 	my $uid = kubectl(qw(create -o jsonpath={.metadata.uid} -f -),
 		\'{"apiVersion": "example.com/v1", "kind": "Cache", "metadata": {"name": "sessions"}}');
 	kubectl(@operator, \sprintf($CACHE, $uid, '2g'));

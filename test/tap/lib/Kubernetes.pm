@@ -163,6 +163,20 @@ sub stop
 	return;
 }
 
+=item $kubernetes->await_kind(plural.group)
+
+Wait until a new custom kind can be used.  C<kubectl wait> fails on a definition that has no
+conditions yet, and does not wait for discovery.
+
+=cut
+
+sub await_kind
+{
+	my ($self, $name) = @_;
+
+	return StoreCluster::poll($name, sub { ($self->try_kubectl('get', $name))[0] == 0 });
+}
+
 =item $kubernetes->try_kubectl(arguments), $kubernetes->kubectl(arguments), $kubernetes->get(...)
 
 Run kubectl as C<admin>; a reference at the end is its input.  Return (status, output, errors);

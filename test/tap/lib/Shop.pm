@@ -46,7 +46,7 @@ spec:
   versions: [{name: v1, served: true, storage: true,
     schema: {openAPIV3Schema: {type: object, properties: {size: {type: integer}}}}}]
 YAML
-	return $kubernetes->kubectl(qw(wait --for=condition=Established crd/gadgets.example.com));
+	return $kubernetes->await_kind('gadgets.example.com');
 }
 
 sub create
