@@ -121,8 +121,17 @@ for my $damage (@damages)
 
 write_version('Pod');
 insist(q{DELETE FROM store.keys WHERE kind = 'Pod'});
+is(sql($node, 'SELECT problem FROM store.verify()'),
+	'its resources do not match its applied log entries', 'a lost key is not blamed on history');
 unlike(found(), qr/history/, 'a lost key costs no history');
 is(sql($node, "$COUNTS, (SELECT agrees FROM store.verify())"), '1|1|t', 'its event is no fault');
+
+write_version('Pod');
+insist(q{DELETE FROM store.keys WHERE kind = 'Pod'});
+overwrite(q{(SELECT indexrelid FROM pg_index JOIN pg_class ON reltoastrelid = indrelid
+	WHERE oid = 'store.resources'::regclass)});
+like(found(), qr/may be missing or altered/, 'an unreadable index does not hide a lost key');
+is(sql($node, q{SELECT length(store.get('Pod', 'a', 'n') ->> 'v')}), 300 * 32, 'it is rebuilt');
 
 # Members with an older library may join while the SQL objects are old.
 for my $release ('0.1', '0.2')
