@@ -123,7 +123,12 @@ write_version('Pod');
 insist(q{DELETE FROM store.keys WHERE kind = 'Pod'});
 is(sql($node, 'SELECT problem FROM store.verify()'),
 	'its resources do not match its applied log entries', 'a lost key is not blamed on history');
+my $files = sql($node, 'SELECT array_agg(relfilenode) FROM pg_class');
 unlike(found(), qr/history/, 'a lost key costs no history');
+is(sql($node, <<"SQL"), 't', "the indexes of $_ are rebuilt") for qw(keys leases cluster_data);
+SELECT bool_and(pg_relation_filenode(indexrelid) <> ALL ('$files'))
+FROM pg_index JOIN pg_class ON indrelid IN (oid, reltoastrelid) WHERE oid = 'store.$_'::regclass
+SQL
 is(sql($node, "$COUNTS, (SELECT agrees FROM store.verify())"), '1|1|t', 'its event is no fault');
 
 write_version('Pod');
