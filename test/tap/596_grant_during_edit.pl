@@ -154,4 +154,8 @@ is(sql(q{SELECT FROM store.barrier(); SELECT count(*), (SELECT count(*) FROM sto
 	FROM pg_policies WHERE tablename IN ('resources', 'keys') AND roles = '{viewer}'}),
 	'2|1', 'grants on keys and on objects in one transaction do not deadlock with a write');
 
+# If the apply worker loses a deadlock, it repeats the write, and the result is the same.
+unlike(PostgreSQL::Test::Utils::slurp_file($node->logfile), qr/deadlock \s detected/x,
+	'and the apply worker is not the victim of one');
+
 done_testing();
