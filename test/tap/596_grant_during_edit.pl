@@ -29,9 +29,10 @@ SQL
 
 sub commits
 {
-	my ($editor, $title) = @_;
+	my ($editor, $title, $meanwhile) = @_;
 
-	$editor->query('COMMIT');
+	$editor->query_until(qr/sent/x, "\\echo sent\nCOMMIT;\n");
+	$meanwhile->() if $meanwhile;
 	$editor->quit;
 	return is(sql(q{SELECT object #>> '{data,n}', (SELECT max(n) FROM audit) FROM store.resources}),
 		"$n_edits|$n_edits", $title);
@@ -71,9 +72,18 @@ $job = start_waiting(q{SELECT store.grant_read('viewer', kind => 'Pod')},
 $reader->quit;
 is(output_of($job), '', 'a grant waits in the same way for a segment of the history');
 
+# A worker can queue behind the statement at any time.  Before the commit, that ends the editor.
+sql(q{ALTER SYSTEM SET store.max_apply_delay = '10min'; SELECT pg_reload_conf()});
 $editor = begin_edit();
-$job = start_waiting('BEGIN; LOCK store.resources; COMMIT', q{wait_event_type = 'Lock'});
-commits($editor, 'a commit is not canceled for a statement that waits for it');
+$job = start_waiting('BEGIN; LOCK store.resources; COMMIT',
+	q{wait_event_type = 'Lock' AND backend_type = 'client backend'});
+commits($editor, 'a commit is not canceled for a statement that waits for it', sub {
+	$node->poll_query_until('postgres', q{SELECT count(*) = 2 FROM pg_stat_activity
+		WHERE query = 'COMMIT;' AND wait_event_type = 'Extension'
+			OR backend_type = 'store apply worker' AND wait_event_type = 'Lock'})
+	  or die 'the commit does not wait';
+	sql('ALTER SYSTEM RESET store.max_apply_delay; SELECT pg_reload_conf()');
+});
 like(output_of($job), qr/blocked \s that \s write .* Repeat \s the \s statement/sx,
 	'that statement is, and is told why');
 
