@@ -61,6 +61,15 @@ ok( StoreCluster::poll(
 $two->poll_query_until('postgres', q{SELECT leader <> '' FROM store.status}) or die 'no leader';
 like($two->safe_psql('postgres', 'SELECT status, message FROM store.health()'),
 	qr/^WARNING\|.*max_worker_processes/, 'and the node is not well');
+
+# The launcher repeats its report, so one sample can miss that the raft worker erases it.
+my @reports;
+for my $round (1 .. 20)
+{
+	$put->($one, "short-$round");
+	push @reports, $two->safe_psql('postgres', 'SELECT problem FROM store.status');
+}
+is(scalar(grep { /max_worker_processes/ } @reports), 20, 'the problem stays while it replicates');
 $two->append_conf('postgresql.conf', "max_worker_processes = 6\n");
 $two->restart;
 $cluster->wait_all_writable;
