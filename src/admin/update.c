@@ -25,6 +25,7 @@
 #include "utils/rel.h"
 
 STORE_FUNCTION(store_begin_update);
+STORE_FUNCTION(store_begin_update_0_4);
 STORE_FUNCTION(store_execute_outside_extension);
 STORE_FUNCTION(store_object_owners);
 
@@ -56,6 +57,13 @@ store_begin_update(PG_FUNCTION_ARGS)
 		log_store_write_state(&state);
 	}
 	PG_RETURN_VOID();
+}
+
+/* Older libraries lack this symbol, which tells the script that the server needs a restart. */
+Datum
+store_begin_update_0_4(PG_FUNCTION_ARGS)
+{
+	return store_begin_update(fcinfo);
 }
 
 /*

@@ -21,7 +21,8 @@ typedef enum Release
 	RELEASE_PREVIEW,			/* commit 8613497, which also calls itself 0.1 */
 	RELEASE_0_1,
 	RELEASE_0_2,
-	RELEASE_0_3
+	RELEASE_0_3,
+	RELEASE_0_4
 } Release;
 
 /*
