@@ -19,8 +19,8 @@ import grpc
 import psycopg2
 from storectl.database import Session
 from storectl.errors import CommandError
-from storectl.etcd import Etcd
-from storectl.etcd_messages import pb, put
+from storectl.etcd.client import Etcd
+from storectl.etcd.messages import pb, put
 
 OBJECTS = int(os.environ.get("OBJECTS", "100000"))
 SLICE = float(os.environ.get("SLICE", "15"))

@@ -19,8 +19,8 @@ from pathlib import Path
 
 from mirror import Process, cleanup, run, sql, until
 from storectl.database import Session
-from storectl.etcd import Etcd
-from storectl.etcd_messages import put
+from storectl.etcd.client import Etcd
+from storectl.etcd.messages import put
 from storectl.kube.client import Client, Object
 
 OBJECTS = int(os.environ.get("OBJECTS", "20000"))

@@ -5,8 +5,7 @@
 TOOLS_DIR ?= $(datadir)/store
 TOOLS_BINDIRS ?= $(bindir) $(if $(filter /usr/lib/postgresql/%,$(bindir)),/usr/local/bin)
 TOOLS_PROGRAMS = storectl/bin/storectl kubernetes/manifests kubernetes/etcd-copy
-TOOLS_PACKAGES = $(wildcard $(srcdir)/contrib/storectl/storectl/__init__.py \
-	$(srcdir)/contrib/storectl/storectl/*/__init__.py)
+TOOLS_PACKAGES = $(shell find $(srcdir)/contrib/storectl/storectl -name __init__.py)
 TOOLS_DATA_DIRS = monitoring systemd $(TOOLS_PACKAGES:$(srcdir)/contrib/%/__init__.py=%)
 
 # "make install with_tools=no" installs the extension alone.

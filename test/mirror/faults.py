@@ -10,7 +10,7 @@ import unittest
 
 from harness import MirrorCase, until
 from sources import RealEtcd, Simulation
-from storectl.etcd_messages import delete, put
+from storectl.etcd.messages import delete, put
 
 SEED = int(os.environ.get("SEED") or 1)
 ROUNDS = int(os.environ.get("ROUNDS") or 1)

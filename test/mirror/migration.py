@@ -5,8 +5,8 @@ from pathlib import Path
 
 from harness import MirrorCase
 from sources import Simulation
-from storectl import etcd
-from storectl.etcd_messages import put
+from storectl.etcd import client as etcd
+from storectl.etcd.messages import put
 
 
 class Migration(MirrorCase):

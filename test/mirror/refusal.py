@@ -9,8 +9,8 @@ from http.client import HTTPConnection
 
 from harness import MirrorCase
 from storectl.errors import CommandError
-from storectl.etcd import MIRROR_RECORDS, Etcd
-from storectl.etcd_messages import delete, pb, prefix_end, put
+from storectl.etcd.client import MIRROR_RECORDS, Etcd
+from storectl.etcd.messages import delete, pb, prefix_end, put
 from storectl.mirror.target import Conflict
 
 REFUSAL = "is a read-only mirror: .* --cutover or --remove"

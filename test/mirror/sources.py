@@ -10,8 +10,8 @@ from contextlib import suppress
 import grpc
 from harness import until
 from storectl.errors import CommandError
-from storectl.etcd import Etcd
-from storectl.etcd_messages import classes_of, delete, pb, put
+from storectl.etcd.client import Etcd
+from storectl.etcd.messages import classes_of, delete, pb, put
 
 
 class Simulation:

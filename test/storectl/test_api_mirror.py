@@ -19,7 +19,7 @@ from fake_apiserver import GROUP, KINDS, FakeApiServer
 from storectl import cli
 from storectl.database import Session
 from storectl.errors import CommandError
-from storectl.etcd_messages import put
+from storectl.etcd.messages import put
 from storectl.kube.discovery import Resource
 from storectl.kube.redaction import is_redacted
 from storectl.mirror import api, api_follower, api_kinds, api_reader

@@ -7,9 +7,9 @@ import unittest
 from pathlib import Path
 
 from storectl.bundle import Bundle
-from storectl.configuration import format_settings, read_settings
+from storectl.host.configuration import format_settings, read_settings
 from storectl.errors import CommandError
-from storectl.server import check_shell_safe
+from storectl.host.server import check_shell_safe
 
 WRITTEN = rb"""
 my.letters = 'a\tb\nc\rd\be\ff\qg'

@@ -10,7 +10,7 @@ from contextlib import chdir
 from pathlib import Path
 from unittest.mock import Mock, patch
 
-from storectl import creation, server, unfinished
+from storectl.host import creation, server, unfinished
 from storectl.errors import CommandError
 
 (BINDIR,) = server.DEBIAN_ROOT.glob("*/bin")

@@ -8,18 +8,18 @@ from contextlib import nullcontext
 from pathlib import Path
 from unittest.mock import MagicMock, Mock, call, patch
 
-from storectl import configuration, creation, major_upgrade, server, supervisor
+from storectl.host import configuration, creation, major_upgrade, server, supervisor
 from storectl.commands import snapshot
 from storectl.database import Session
-from storectl.enrollment import Enrollment
+from storectl.cluster.enrollment import Enrollment
 from storectl.errors import CommandError
-from storectl.etcd import Etcd
-from storectl.etcd_messages import pb
+from storectl.etcd.client import Etcd
+from storectl.etcd.messages import pb
 from storectl.mirror import cutover, feed
 from storectl.mirror.follower import Follower
 from storectl.mirror.target import Checkpoint, Conflict, Target
-from storectl.snapshot_file import SnapshotFile
-from storectl.tenant import records, restoring, sources
+from storectl.backup.snapshot_file import SnapshotFile
+from storectl.backup.tenant import records, restoring, sources
 
 
 def kine_follower():

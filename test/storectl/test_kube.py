@@ -12,7 +12,7 @@ from unittest.mock import patch
 
 from fake_apiserver import FakeApiServer
 
-from storectl import issuing
+from storectl.pki import issuing
 from storectl.bundle import Member
 from storectl.errors import CommandError, Exit
 from storectl.kube import streams

@@ -11,13 +11,13 @@ from pathlib import Path
 from typing import Any
 
 from storectl.bundle import Member, host_and_port
-from storectl.configuration import format_settings, read_settings
+from storectl.host.configuration import format_settings, read_settings
 from storectl.errors import CommandError
 from storectl.manifest import columns, limits
 from storectl.manifest.printer import print_yaml
 from storectl.manifest.reader import Reader
-from storectl.snapshot_file import SnapshotFile
-from storectl.tenant import records
+from storectl.backup.snapshot_file import SnapshotFile
+from storectl.backup.tenant import records
 
 SEED = int(os.environ.get("STORE_SEED", "1"))
 ROUNDS = int(os.environ.get("FUZZ_ROUNDS", "2000"))

@@ -14,19 +14,21 @@ from uuid import UUID
 
 import psycopg2
 
-from storectl import backup_files, issuing, pem, rebuilding, recording, refounding, rotation_checks
-from storectl import survey as status_survey
-from storectl.access import warn_of_drift
+from storectl.backup import backup_files
+from storectl.pki import issuing, pem, rotation_checks
+from storectl.cluster import rebuilding, recording, refounding
+from storectl.cluster import survey as status_survey
+from storectl.cluster.access import warn_of_drift
 from storectl.bundle import Bundle, Member
 from storectl.commands import grant, member, recover, snapshot, verify
 from storectl.database import Session
-from storectl.diagnosis import Commands
-from storectl.enrollment import COPIED
+from storectl.cluster.diagnosis import Commands
+from storectl.cluster.enrollment import COPIED
 from storectl.errors import CommandError
 from storectl.files import write_file
-from storectl.recovery import plan, survey, writes
-from storectl.recovery.survey import Node, Survey
-from storectl.rotation import Rotation
+from storectl.cluster.recovery import plan, survey, writes
+from storectl.cluster.recovery.survey import Node, Survey
+from storectl.pki.rotation import Rotation
 
 SEED = int(os.environ.get("STORE_SEED", "1"))
 ROUNDS = int(os.environ.get("FUZZ_ROUNDS", "2000"))
@@ -388,7 +390,7 @@ class Neighbors(unittest.TestCase):
         lost, differing = MagicMock(), MagicMock()
         lost.rows.side_effect = psycopg2.OperationalError("connection lost")
         differing.rows.return_value = [{"name": "app", "value": "read"}]
-        with patch("storectl.access.warn") as warn:
+        with patch("storectl.cluster.access.warn") as warn:
             warn_of_drift(MagicMock(), [lost, differing])
         self.assertRegex(str(warn.call_args_list), "(?s)could not compare.*for: app")
 

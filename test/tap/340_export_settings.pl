@@ -38,7 +38,8 @@ local $ENV{PYTHONPATH} = "$FindBin::RealBin/../../contrib/storectl";
 my (undef, $own, $err) = capture('/usr/bin/python3', '-Bc', <<'PYTHON', $node->connstr('postgres'));
 import sys
 from psycopg2.extensions import parse_dsn
-from storectl import access, database
+from storectl.cluster import access
+from storectl import database
 rows = database.Session(parse_dsn(sys.argv[1])).rows(access.SETTINGS)
 print(*(row[column] + ";" for column in ("statement", "undo") for row in rows), sep="\n")
 PYTHON

@@ -9,7 +9,7 @@ use Test::More;
 
 my $PROGRAM = <<'END';
 import sys
-from storectl.portability import Dialect
+from storectl.cluster.portability import Dialect
 
 row = {"kind": "membership", "name": "app", "statement": sys.argv[2]}
 row = Dialect(int(sys.argv[1]), {"pg_monitor"}, set()).translate(row)

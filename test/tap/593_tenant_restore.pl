@@ -235,7 +235,7 @@ sub restore_slowly
 import sys
 sys.path.insert(0, "$FindBin::RealBin/../../contrib/storectl")
 from storectl import cli
-from storectl.tenant import restoring, sources
+from storectl.backup.tenant import restoring, sources
 def check(session, *rest, original=restoring.check_result):
 $statements
     original(session, *rest)

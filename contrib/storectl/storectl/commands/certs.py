@@ -18,13 +18,14 @@ installed the previous one, and says what to do next.
 from argparse import ArgumentParser, Namespace
 from pathlib import Path
 
-from storectl import arguments, pem
+from storectl import arguments
 from storectl.bundle import MEMBER_SYNTAX, Member, check_host
 from storectl.errors import CommandError, Exit
-from storectl.issuing import Request, certificates_of, issue
 from storectl.output import Table, report
-from storectl.rotation import RETIRED, STEPS, Rotation, command
-from storectl.rotation_checks import Survey
+from storectl.pki import pem
+from storectl.pki.issuing import Request, certificates_of, issue
+from storectl.pki.rotation import RETIRED, STEPS, Rotation, command
+from storectl.pki.rotation_checks import Survey
 
 MAX_DAYS = 36500
 INSTALL = 'Copy the directory of each member to it, and run "storectl init" there.'

@@ -27,9 +27,7 @@ from storectl.database import Row, Session, connect, describe
 from storectl.errors import CommandError, Exit
 from storectl.history import page, report, text
 from storectl.history.query import Query, Selection, bind
-from storectl.history.text import BOLD, GREEN, PLAIN, RED
-from storectl.output import print_document, print_json, print_line, progress, warn
-from storectl.timeline import (
+from storectl.history.subject import (
     TIME_HELP,
     HistoryCatalog,
     Target,
@@ -37,6 +35,8 @@ from storectl.timeline import (
     resolve_target,
     resolve_time,
 )
+from storectl.history.text import BOLD, GREEN, PLAIN, RED
+from storectl.output import print_document, print_json, print_line, progress, warn
 from storectl.visibility import Visibility
 
 DEFAULT_LIMIT = 100_000

@@ -25,15 +25,18 @@ from tempfile import NamedTemporaryFile
 from cryptography import x509
 from psycopg2.sql import SQL, Identifier
 
-from storectl import arguments, configuration, creation, major_upgrade, pem, pki, recording
+from storectl import arguments
 from storectl.bundle import DESCRIPTION, MEMBER_FILES, OUTDATED_DIRECTORY, Bundle
+from storectl.cluster import recording
+from storectl.cluster.enrollment import Enrollment
 from storectl.cluster_id import succeeds
 from storectl.database import Session
-from storectl.enrollment import Enrollment
 from storectl.errors import CommandError, Exit
+from storectl.host import configuration, creation, major_upgrade
+from storectl.host.server import Server, check_shell_safe
+from storectl.host.supervisor import Supervisor
 from storectl.output import confirm, progress, report, wait_for, warn
-from storectl.server import Server, check_shell_safe
-from storectl.supervisor import Supervisor
+from storectl.pki import pem, signing
 
 
 def setting(text: str) -> tuple[str, str]:
@@ -132,25 +135,25 @@ def confirm_trust(
     dropped = pem.read_certificates(path) if path.exists() else []
     old = pem.read_certificates(installed / "ca.crt")
     new = pem.parse_certificates(contents["ca.crt"], "ca.crt")
-    added = pki.missing_from(new, old)
+    added = signing.missing_from(new, old)
     risks = []
-    if not pki.can_replace(installed, contents):
+    if not signing.can_replace(installed, contents):
         risks.append("The CA differs. The member will reach only members with this directory's CA.")
-    if pki.missing_from(added, dropped) != added:
+    if signing.missing_from(added, dropped) != added:
         risks.append("The certificates of a CA that the member has dropped will regain access.")
     if risks:
         text = " ".join([*risks, OUTDATED_DIRECTORY])
         confirm(options, text)
         if options.yes:
             warn(text)
-    dropped += pki.missing_from(old, new + dropped)
+    dropped += signing.missing_from(old, new + dropped)
     return {path: pem.encode(dropped)} if dropped else {}
 
 
 def warn_of_rotation(contents: dict[str, bytes]) -> None:
     """A new member has no record of dropped CAs, and cannot read what the others trust."""
     trusted = pem.parse_certificates(contents["ca.crt"], "ca.crt")
-    if len({pki.public_key(ca) for ca in trusted if ca.issuer == ca.subject}) > 1:
+    if len({signing.public_key(ca) for ca in trusted if ca.issuer == ca.subject}) > 1:
         warn(
             "this directory trusts several CAs, as during a rotation. If that has ended, the"
             " certificates of the old CA regain access.\nIn that case, repeat the command with"
@@ -164,7 +167,7 @@ def merge_installed(source: Bundle, bundle: Bundle, contents: dict[str, bytes]) 
     if installed.cluster_id is None or installed.name != bundle.name:
         return bundle
     # Under unrelated CAs, the newer certificate may be the wrong one.  run() asks about those.
-    if installed.member != source.member and any(pki.acceptance(bundle.directory, contents)):
+    if installed.member != source.member and any(signing.acceptance(bundle.directory, contents)):
         certificate = contents["server.crt"]
         current = (bundle.directory / "server.crt").read_bytes()
         if issued_at(certificate) < issued_at(current):
@@ -242,7 +245,7 @@ def enroll(server: Server, bundle: Bundle, options: Namespace) -> None:
 
 def run(options: Namespace) -> Exit:
     source = Bundle.load(options.bundle)
-    pki.check_member_bundle(source)
+    signing.check_member_bundle(source)
     # Read the bundle now: it may be unreadable once we are the server's owner.
     contents = {name: (source.directory / name).read_bytes() for name in MEMBER_FILES}
     if options.pgdata and not options.foreground:

@@ -21,14 +21,16 @@ from collections.abc import Iterator
 import psycopg2
 from psycopg2.extensions import make_dsn
 
-from storectl import access, arguments, issuing, member_list, rebuilding, recording
+from storectl import arguments
 from storectl.bundle import MEMBER_SYNTAX, Bundle, Member
+from storectl.cluster import access, member_list, rebuilding, recording
+from storectl.cluster.enrollment import COPIED
+from storectl.cluster.member_list import Address, declare
 from storectl.cluster_id import succeeds
 from storectl.database import Session, connect, describe
-from storectl.enrollment import COPIED
 from storectl.errors import CommandError, Exit
-from storectl.member_list import Address, declare
 from storectl.output import confirm, printable, progress, report, wait_for, warn
+from storectl.pki import issuing
 
 
 def configure(parser: ArgumentParser) -> None:

@@ -120,7 +120,7 @@ def run(options: Namespace) -> Exit:
         return api.run(options)
 
     # Other commands import this module too, and should neither need gRPC nor wait for it.
-    from storectl.etcd import MIRROR_RECORDS, shown
+    from storectl.etcd.client import MIRROR_RECORDS, shown
 
     options.destination = destination(options, MIRROR_RECORDS)
     (copy if options.source else change)(options, shown(options.destination))
@@ -152,7 +152,7 @@ def change(options: Namespace, name: str) -> None:
 
 def copy(options: Namespace, name: str) -> None:
     """Follow etcd or kine, or cut over from it."""
-    from storectl.etcd import check_transport
+    from storectl.etcd.client import check_transport
     from storectl.mirror import revisions, rollback
     from storectl.mirror.cutover import Cutover
     from storectl.mirror.follower import Finished, Follower

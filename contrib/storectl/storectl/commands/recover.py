@@ -20,8 +20,12 @@ from datetime import UTC, datetime, timedelta
 
 from psycopg2.sql import SQL, Identifier, Literal
 
-from storectl import access, arguments, member_list, rebuilding, recording
+from storectl import arguments
 from storectl.bundle import host_and_port
+from storectl.cluster import access, member_list, rebuilding, recording
+from storectl.cluster.recovery import plan, survey, writes
+from storectl.cluster.recovery.plan import Plan
+from storectl.cluster.recovery.survey import Node, Survey
 from storectl.database import NoticePrinter, Row
 from storectl.errors import CommandError, Exit
 from storectl.output import (
@@ -34,13 +38,10 @@ from storectl.output import (
     wait_for,
     warn,
 )
-from storectl.recovery import plan, survey, writes
-from storectl.recovery.plan import Plan
-from storectl.recovery.survey import Node, Survey
 
 HEADER = ("NAME", "ADDRESS", "CLUSTER", "STATE", "LAST INDEX", "TERM", "LAST WRITE")
 NAMES_SHOWN = 20
-MIRROR_RECORDS = "store/mirror:"  # as in storectl.etcd, which needs gRPC
+MIRROR_RECORDS = "store/mirror:"  # as in storectl.etcd.client, which needs gRPC
 RESCUE = 'see "Rescue discarded writes" in disaster-recovery.md'
 # A member repeats a failed check of the others within 10 s; see src/admin/member_check.c.
 SETTLING_SECONDS = 30

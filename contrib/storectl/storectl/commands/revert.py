@@ -21,10 +21,7 @@ from storectl.database import Row, Session, connect
 from storectl.errors import CommandError, Exit
 from storectl.history import diff
 from storectl.history.coverage import timestamp
-from storectl.kube.client import ApiError, Object
-from storectl.kube.redaction import is_redacted
-from storectl.output import confirm, progress, report, warn
-from storectl.timeline import (
+from storectl.history.subject import (
     TIME_HELP,
     Target,
     add_target,
@@ -34,6 +31,9 @@ from storectl.timeline import (
     revision_at,
     warn_of_missing_zone,
 )
+from storectl.kube.client import ApiError, Object
+from storectl.kube.redaction import is_redacted
+from storectl.output import confirm, progress, report, warn
 from storectl.undo import manifests
 from storectl.undo import options as shared
 from storectl.undo.cluster import Cluster, check_not_terminating, is_terminating

@@ -27,13 +27,15 @@ from pathlib import Path
 
 import psycopg2
 
-from storectl import arguments, backup_files, cluster_id, recording
+from storectl import arguments, cluster_id
+from storectl.backup import backup_files
+from storectl.backup.snapshot_file import MAX_PREFIX_BYTES, MEGABYTE, SnapshotFile, read_chunks
 from storectl.bundle import Bundle
+from storectl.cluster import recording
+from storectl.cluster.refounding import Refounding
 from storectl.database import Session, connect
 from storectl.errors import CommandError, Exit
 from storectl.output import Table, confirm, progress, report, warn
-from storectl.refounding import Refounding
-from storectl.snapshot_file import MAX_PREFIX_BYTES, MEGABYTE, SnapshotFile, read_chunks
 
 # In the data directory.  Base backups skip files with this prefix.
 UPLOAD = "pgsql_tmp.store_snapshot"
@@ -140,7 +142,7 @@ def save(options: Namespace) -> Exit:
         raise CommandError("the snapshot of a prefix cannot have the history", code=Exit.USAGE)
     session = connect(options)
     if options.prefix:
-        from storectl.tenant import sources  # protobuf is slow to import
+        from storectl.backup.tenant import sources  # protobuf is slow to import
 
         chunks = with_progress("saved", sources.save(session, options.prefix))
     else:
@@ -229,7 +231,7 @@ def restore(options: Namespace) -> Exit:
         message = "--at and --dry-run require --prefix, and --on-server excludes it"
         raise CommandError(message, code=Exit.USAGE)
     if options.prefix:
-        from storectl.tenant import restoring  # protobuf is slow to import
+        from storectl.backup.tenant import restoring  # protobuf is slow to import
 
         return restoring.run(options)
     return restore_all(options)

@@ -16,11 +16,11 @@ from psycopg2.extensions import parse_dsn
 
 from storectl import arguments
 from storectl.bundle import OUTDATED_DIRECTORY
+from storectl.cluster.diagnosis import Commands, Diagnosis, Finding, Place
+from storectl.cluster.survey import Survey
 from storectl.database import Row, is_unavailable, learn_cluster_id
-from storectl.diagnosis import Commands, Diagnosis, Finding, Place
 from storectl.errors import CommandError, Exit
 from storectl.output import Table, printable, progress, report
-from storectl.survey import Survey
 
 FIELDS = (
     *("cluster_id", "term", "commit_index", "applied_index", "protocol"),

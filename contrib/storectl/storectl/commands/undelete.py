@@ -15,8 +15,7 @@ from collections import Counter
 from storectl import arguments
 from storectl.database import Session, connect
 from storectl.errors import CommandError, Exit
-from storectl.output import Table, confirm, printable, progress, report, warn
-from storectl.timeline import (
+from storectl.history.subject import (
     TIME_HELP,
     HistoryCatalog,
     Target,
@@ -25,6 +24,7 @@ from storectl.timeline import (
     resolve_time,
     warn_of_missing_zone,
 )
+from storectl.output import Table, confirm, printable, progress, report, warn
 from storectl.undo import api_plan, completeness, hazards, manifests, raw, rules, selection
 from storectl.undo import options as shared
 from storectl.undo.api_plan import CANNOT, ENCRYPTED

@@ -7,7 +7,7 @@ from datetime import datetime
 
 from storectl.database import Session
 from storectl.history.query import Query, bind, can_select
-from storectl.timeline import has_origin_rules
+from storectl.history.subject import has_origin_rules
 from storectl.visibility import Access, Scope, Visibility
 
 MAX_NAMED = 8  # kinds, or gaps, in a warning

@@ -13,8 +13,8 @@ import psycopg2
 
 from storectl.database import connect, describe
 from storectl.errors import CommandError
-from storectl.etcd import shown
-from storectl.etcd_messages import put
+from storectl.etcd.client import shown
+from storectl.etcd.messages import put
 from storectl.kube.client import Client
 from storectl.kube.discovery import Resource, discover
 from storectl.mirror.api_kinds import DEFINING, Kinds, is_wanted, unmatched

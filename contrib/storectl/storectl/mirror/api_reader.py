@@ -13,8 +13,8 @@ from contextlib import contextmanager
 from dataclasses import replace
 
 from storectl.errors import CommandError
-from storectl.etcd import shown
-from storectl.etcd_messages import delete, put
+from storectl.etcd.client import shown
+from storectl.etcd.messages import delete, put
 from storectl.kube import streams
 from storectl.kube.client import ApiError
 from storectl.mirror.api_objects import Entry, Rendered, Renderer, head, stamp_of

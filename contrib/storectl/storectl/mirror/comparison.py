@@ -8,7 +8,7 @@ holds one page in memory, and lets the mirror apply changes in between.
 import hashlib
 import time
 
-from storectl.etcd import Compacted, Pages, shown
+from storectl.etcd.client import Compacted, Pages, shown
 from storectl.mirror.feed import Feed
 from storectl.mirror.target import Target
 

@@ -12,9 +12,9 @@ from contextlib import suppress
 import psycopg2
 
 from storectl.errors import CommandError
-from storectl.etcd import Compacted, shown
-from storectl.etcd_calls import decode
-from storectl.etcd_messages import delete, pb, put
+from storectl.etcd.calls import decode
+from storectl.etcd.client import Compacted, shown
+from storectl.etcd.messages import delete, pb, put
 from storectl.mirror import revisions, rollback
 from storectl.mirror.feed import Feed
 from storectl.mirror.follower import Follower

@@ -8,8 +8,8 @@ from itertools import groupby
 from queue import SimpleQueue
 
 from storectl.errors import CommandError, Exit
-from storectl.etcd import Compacted, Etcd, status_error
-from storectl.etcd_messages import Message, pb
+from storectl.etcd.client import Compacted, Etcd, status_error
+from storectl.etcd.messages import Message, pb
 
 BUFFER_BYTES = 8_000_000
 PROBE_SECONDS = 0.25

@@ -6,7 +6,7 @@ in the order of their names, and many in one revision, which would give a lock s
 
 from itertools import pairwise
 
-from storectl.etcd_messages import Message, delete, put
+from storectl.etcd.messages import Message, delete, put
 from storectl.mirror.target import Target
 
 # Events have leases too, but Kubernetes ignores create revisions.

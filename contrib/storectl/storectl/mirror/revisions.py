@@ -6,13 +6,13 @@ other members, and the copied keys must be rewritten, so it is best done before 
 
 from argparse import Namespace
 
-from storectl import recording
+from storectl.cluster import recording
+from storectl.cluster.refounding import Refounding, is_interrupted
 from storectl.database import Session
 from storectl.errors import CommandError
-from storectl.etcd import Compacted
+from storectl.etcd.client import Compacted
 from storectl.mirror.target import Target
 from storectl.output import confirm, warn
-from storectl.refounding import Refounding, is_interrupted
 
 # Room for the writes to the source during the life of a mirror.
 HEADROOM = 10**9

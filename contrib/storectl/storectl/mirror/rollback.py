@@ -10,7 +10,7 @@ from argparse import Namespace
 from collections.abc import Mapping
 
 from storectl.errors import CommandError
-from storectl.etcd import shown
+from storectl.etcd.client import shown
 from storectl.mirror.follower import Follower
 from storectl.mirror.target import Stored, Target
 from storectl.output import confirm

@@ -17,9 +17,9 @@ from typing import NamedTuple
 
 from storectl.database import Session
 from storectl.errors import CommandError
-from storectl.etcd import MIRROR_RECORDS, shown
-from storectl.etcd_calls import EtcdCalls, await_deletion, decode
-from storectl.etcd_messages import COMPARE_VALUE, Message, delete, pb, prefix_end, put
+from storectl.etcd.calls import EtcdCalls, await_deletion, decode
+from storectl.etcd.client import MIRROR_RECORDS, shown
+from storectl.etcd.messages import COMPARE_VALUE, Message, delete, pb, prefix_end, put
 
 BATCH_OPS = 120
 FLUSH_BYTES = 2_000_000

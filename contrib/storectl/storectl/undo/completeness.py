@@ -6,10 +6,10 @@ from collections.abc import Iterator
 from storectl.database import Session
 from storectl.errors import CommandError
 from storectl.history.coverage import ESSENTIAL_KINDS
+from storectl.history.subject import Target, first_revision
 from storectl.kube.discovery import discover
 from storectl.manifest.kinds import BUILTIN, DEFINITION
 from storectl.output import printable, progress, warn
-from storectl.timeline import Target, first_revision
 from storectl.undo.cluster import Cluster, check_not_terminating
 from storectl.undo.selection import IS_TARGET, NAMESPACE, Selection, identity, mirrored_kinds
 from storectl.undo.states import RESTORE, State, dig, listing

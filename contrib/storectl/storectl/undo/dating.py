@@ -11,9 +11,9 @@ from datetime import datetime, timedelta
 from storectl.database import Row, Session
 from storectl.errors import CommandError
 from storectl.history.coverage import Gap, overlaps
+from storectl.history.subject import Target
 from storectl.kube.client import Object
 from storectl.output import warn
-from storectl.timeline import Target
 from storectl.undo import manifests
 from storectl.undo.cluster import Cluster
 from storectl.undo.completeness import CATCH_UP_SECONDS

@@ -4,11 +4,11 @@ from argparse import ArgumentParser, ArgumentTypeError, Namespace
 
 from storectl.database import Session
 from storectl.errors import CommandError, Exit
+from storectl.history.subject import Target
 from storectl.kube import credentials
 from storectl.kube.client import Object
 from storectl.manifest.printer import print_yaml, sort_keys
 from storectl.output import printable, warn
-from storectl.timeline import Target
 from storectl.undo.cluster import Cluster
 from storectl.undo.selection import IS_TARGET, identity
 from storectl.undo.states import can_read

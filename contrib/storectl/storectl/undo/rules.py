@@ -9,9 +9,9 @@ from dataclasses import dataclass
 from datetime import timedelta
 
 from storectl.errors import CommandError, Exit
+from storectl.history.subject import Target
 from storectl.manifest.kinds import BUILTIN, DEFINITION, Catalog
 from storectl.output import warn
-from storectl.timeline import Target
 from storectl.undo.selection import NAMESPACE, Selection
 from storectl.undo.states import EXISTS, RBAC, RESTORE, State, dig, entries, listing
 

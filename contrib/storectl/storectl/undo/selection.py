@@ -6,9 +6,9 @@ from datetime import timedelta
 
 from storectl.database import Row, Session
 from storectl.errors import CommandError
+from storectl.history.subject import Target, resolve_time, revision_at
 from storectl.manifest.kinds import DEFINITION
 from storectl.output import warn
-from storectl.timeline import Target, resolve_time, revision_at
 from storectl.undo.exact import exact
 from storectl.undo.states import KEYS, RESOURCES, History, Period, State, can_read, dig, entries
 from storectl.visibility import Visibility

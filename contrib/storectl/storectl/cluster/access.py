@@ -11,10 +11,10 @@ from dataclasses import dataclass
 import psycopg2
 from psycopg2.sql import SQL, Literal
 
+from storectl.cluster.portability import Dialect
 from storectl.database import Row, Session, describe
 from storectl.errors import CommandError
 from storectl.output import confirm, warn
-from storectl.portability import Dialect
 
 # In version 0.2, store.export_access() pastes a role's own search_path into its statement.
 # Statements for settings are therefore never taken from a member.  This query yields those of

@@ -4,9 +4,9 @@ from argparse import Namespace
 
 import psycopg2
 
-from storectl import access, member_list
+from storectl.cluster import access, member_list
+from storectl.cluster.enrollment import not_ready
 from storectl.database import Session, describe
-from storectl.enrollment import not_ready
 from storectl.errors import CommandError, Exit
 from storectl.output import progress, wait_for
 

@@ -13,11 +13,10 @@ from contextlib import suppress
 from pathlib import Path
 from tempfile import TemporaryFile
 
-from storectl import configuration, unfinished
 from storectl.errors import CommandError, Exit
 from storectl.files import sync_directory, write_file
-from storectl.output import progress
-from storectl.server import (
+from storectl.host import configuration, unfinished
+from storectl.host.server import (
     DEBIAN_ROOT,
     DebianCluster,
     DebianServer,
@@ -31,7 +30,8 @@ from storectl.server import (
     original_user,
     refuse_upgrade_source,
 )
-from storectl.unfinished import CONFIGURATION_FILES, MARKER, has_objects, locked, names_in
+from storectl.host.unfinished import CONFIGURATION_FILES, MARKER, has_objects, locked, names_in
+from storectl.output import progress
 
 INITDB_OPTIONS = ("--auth-local=peer", "--auth-host=scram-sha-256", "--data-checksums")
 LOCALE_OPTIONS = ("--encoding=UTF8", "--locale=C")

@@ -12,8 +12,8 @@ from contextlib import closing
 import psycopg2
 from psycopg2.sql import SQL, Identifier
 
-from storectl import access, member_list
 from storectl.bundle import ADMIN_ROLE, CERTIFICATE_GROUP, PASSWORD_GROUP, PEER_ROLE, Bundle
+from storectl.cluster import access, member_list
 from storectl.cluster_id import succeeds
 from storectl.database import Row, Session, describe
 from storectl.errors import CommandError

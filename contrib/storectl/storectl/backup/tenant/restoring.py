@@ -18,17 +18,17 @@ from typing import NamedTuple
 
 from psycopg2.errors import ReadOnlySqlTransaction
 
+from storectl.backup.snapshot_file import SnapshotFile
+from storectl.backup.tenant import leases, records, sources
+from storectl.backup.tenant.records import Key, Lease
+from storectl.backup.tenant.sources import Scope
 from storectl.cluster_id import is_related
 from storectl.database import Session, connect
 from storectl.errors import CommandError, Exit
-from storectl.etcd import shown
-from storectl.etcd_calls import EtcdCalls, await_deletion, call, decode
-from storectl.etcd_messages import Message, delete, pb, prefix_end, put
+from storectl.etcd.calls import EtcdCalls, await_deletion, call, decode
+from storectl.etcd.client import shown
+from storectl.etcd.messages import Message, delete, pb, prefix_end, put
 from storectl.output import Table, confirm, progress, report, warn
-from storectl.snapshot_file import SnapshotFile
-from storectl.tenant import leases, records, sources
-from storectl.tenant.records import Key, Lease
-from storectl.tenant.sources import Scope
 
 BATCH_REQUESTS = 100
 BATCH_BYTES = 250_000

@@ -8,12 +8,12 @@ import sys
 from dataclasses import dataclass
 from pathlib import Path
 
-from storectl import configuration
 from storectl.database import Session
 from storectl.errors import CommandError
 from storectl.files import sync_directory, write_file
+from storectl.host import configuration
+from storectl.host.server import Server, debian_clusters, is_upgrade_source
 from storectl.output import progress, wait_for
-from storectl.server import Server, debian_clusters, is_upgrade_source
 
 TEMPLATE0_OID = "4"
 

@@ -8,11 +8,11 @@ from pathlib import Path
 import psycopg2
 from psycopg2.extensions import make_dsn
 
-from storectl import member_list
 from storectl.bundle import Bundle, Member
+from storectl.cluster import member_list
+from storectl.cluster.member_list import Address
 from storectl.database import Session, describe
 from storectl.errors import CommandError
-from storectl.member_list import Address
 from storectl.output import warn
 
 URL_PORT = re.compile(r"[^,]*:([0-9]{1,5})(?:,|$)")

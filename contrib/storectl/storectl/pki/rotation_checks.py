@@ -11,13 +11,13 @@ import psycopg2
 from cryptography import x509
 from psycopg2.extensions import parse_dsn
 
-from storectl import pem, pki
 from storectl.bundle import ADMIN_ROLE, PEER_ROLE, Member
 from storectl.database import Session, describe
 from storectl.errors import CommandError
-from storectl.handshake import Identity, client_context, private_file
 from storectl.output import warn
-from storectl.rotation import Rotation
+from storectl.pki import pem, signing
+from storectl.pki.handshake import Identity, client_context, private_file
+from storectl.pki.rotation import Rotation
 
 # The etcd endpoint looks for changed files twice a second.
 RELOAD_SECONDS = 3
@@ -42,7 +42,7 @@ class Survey:
         self.rotation = rotation
         self.admin = rotation.admin
         self.new = rotation.new_authority()
-        key = pki.generate_key()
+        key = signing.generate_key()
         self.newcomer = Identity(self.new.issue(key, ADMIN_ROLE), pem.encode_key(key))
         self.sessions: dict[Member, Session] = {}
         self.unreachable: list[str] = []
@@ -86,16 +86,16 @@ class Survey:
         return errors
 
     def file_obstacle(self, session: Session) -> str | None:
-        step, chain = self.rotation.step, set(map(pki.public_key, self.new.chain))
+        step, chain = self.rotation.step, set(map(signing.public_key, self.new.chain))
         for file in installed(session, "ssl_ca_file", "store.etcd_client_ca", "sslrootcert"):
-            keys = set(map(pki.public_key, file))
+            keys = set(map(signing.public_key, file))
             if not keys >= chain:
                 return "does not trust the new CA"
             old = pem.read_certificates(self.rotation.state / "old.crt")
-            if step == "drop" and (keys - chain) & set(map(pki.public_key, old)):
+            if step == "drop" and (keys - chain) & set(map(signing.public_key, old)):
                 return "still trusts the old CA"
         for file in installed(session, "ssl_cert_file", "sslcert"):
-            if step != "trust" and not pki.is_issued_by(file[0], self.new.chain[0]):
+            if step != "trust" and not signing.is_issued_by(file[0], self.new.chain[0]):
                 return "still has a certificate of the old CA"
         return None
 

@@ -9,7 +9,7 @@ from typing import Any
 import grpc
 
 from storectl.errors import CommandError, Exit
-from storectl.etcd_messages import Message, classes_of, prefix_end, put
+from storectl.etcd.messages import Message, classes_of, prefix_end, put
 from storectl.output import printable, warn
 
 PAGE_BYTES = 4_000_000

@@ -3,11 +3,11 @@
 from dataclasses import dataclass
 
 from storectl.bundle import OUTDATED_DIRECTORY, host_and_port
+from storectl.cluster.member_list import Address
+from storectl.cluster.recovery import writes
+from storectl.cluster.recovery.survey import Node, Survey
 from storectl.cluster_id import succeeds
 from storectl.errors import CommandError, Exit
-from storectl.member_list import Address
-from storectl.recovery import writes
-from storectl.recovery.survey import Node, Survey
 
 DETACH = "SELECT store.detach(cluster_id) FROM store.status"
 

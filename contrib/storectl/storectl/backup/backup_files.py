@@ -9,11 +9,11 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from urllib.parse import quote
 
+from storectl.backup.snapshot_file import MEGABYTE, SnapshotFile
 from storectl.cluster_id import founding_time
 from storectl.errors import CommandError
 from storectl.files import sync_directory, write_file
 from storectl.output import progress
-from storectl.snapshot_file import MEGABYTE, SnapshotFile
 
 PART_PREFIX = ".storectl-snapshot-part-"
 METRIC = "store_backup_last_success_timestamp_seconds"

@@ -18,10 +18,10 @@ from typing import NamedTuple
 import psycopg2
 from psycopg2.extensions import parse_dsn
 
-from storectl import member_list
 from storectl.bundle import Bundle, host_and_port
+from storectl.cluster import member_list
 from storectl.database import ADDRESS_OPTIONS, Row, Session, describe
-from storectl.expiry import find_expired
+from storectl.pki.expiry import find_expired
 
 ACTIVE_STATES = ("leader", "follower", "candidate", "learner")
 # While "storectl member" admits a node, its list has only this entry, which is no member's name.

@@ -6,7 +6,7 @@ import time
 from collections.abc import Iterable, Iterator
 from typing import BinaryIO, NamedTuple
 
-from storectl.snapshot_file import (
+from storectl.backup.snapshot_file import (
     HEADER,
     LENGTH,
     MAGIC,

@@ -14,12 +14,12 @@ import time
 from datetime import UTC, datetime
 from pathlib import Path
 
-from storectl import handshake, issuing, pem, pki
 from storectl.bundle import ADMIN_ROLE, Bundle
 from storectl.errors import CommandError
 from storectl.files import sync_directory, write_file
-from storectl.handshake import Identity
 from storectl.output import warn
+from storectl.pki import handshake, issuing, pem, signing
+from storectl.pki.handshake import Identity
 
 STEPS = ("trust", "reissue", "drop", "finish")
 RETIRED = "ca.retired"
@@ -51,10 +51,10 @@ class Rotation:
     def read(self, name: str) -> bytes:
         return (self.state / name).read_bytes()
 
-    def new_authority(self) -> pki.Authority:
+    def new_authority(self) -> signing.Authority:
         paths = (self.state / "new.crt", self.state / "new.key")
         key = pem.read_key(paths[1], is_ca=True)
-        return pki.Authority(self.read("new.crt") + self.read("old.crt"), key, 1, *paths)
+        return signing.Authority(self.read("new.crt") + self.read("old.crt"), key, 1, *paths)
 
     def check_links(self) -> None:
         """A link may lead to a CA that other programs use, such as kubeadm's."""
@@ -71,15 +71,15 @@ class Rotation:
         trusted, old = pem.read_certificates(current), pem.public_part(current.read_bytes())
         if supplied:
             key, key_text = pem.read_key(supplied[1], is_ca=True), pem.key_block(supplied[1])
-            chain = pki.find_chain(pem.read_certificates(supplied[0]), key, *supplied)
+            chain = signing.find_chain(pem.read_certificates(supplied[0]), key, *supplied)
         else:
-            key = pki.generate_key()
-            key_text, chain = pem.encode_key(key), [pki.generate_ca(key, self.request.days)]
-        if pki.public_key(key) in map(pki.public_key, trusted):
+            key = signing.generate_key()
+            key_text, chain = pem.encode_key(key), [signing.generate_ca(key, self.request.days)]
+        if signing.public_key(key) in map(signing.public_key, trusted):
             hint = f"To install its renewed certificate, put that into {current}, and use --renew."
             raise CommandError("the new CA is already trusted", hint)
         new, sources = pem.encode(chain), supplied or (current, current)
-        authority = pki.Authority(new + old, key, self.request.days, *sources)
+        authority = signing.Authority(new + old, key, self.request.days, *sources)
         issuing.check(self.request, authority)
         # Without key identifiers, OpenSSL tries only one of two CAs that have the same name.
         admin = Identity.read(self.admin.directory / "client.crt")
@@ -106,9 +106,11 @@ class Rotation:
         old = pem.read_certificates(self.state / "admin.crt")
         new = pem.read_certificates(self.state / "new.crt")
         issuers = [
-            ca for ca in pem.read_certificates(self.state / "old.crt") if pki.is_trusted(old, [ca])
+            ca
+            for ca in pem.read_certificates(self.state / "old.crt")
+            if signing.is_trusted(old, [ca])
         ]
-        return pki.is_trusted(old + issuers, new)
+        return signing.is_trusted(old + issuers, new)
 
     def enter(self, step: str) -> None:
         write_file(self.state / "step", f"{step}\n".encode())

@@ -12,13 +12,13 @@ from uuid import UUID
 import psycopg2
 from psycopg2.extensions import parse_dsn
 
-from storectl import member_list
 from storectl.bundle import Bundle
+from storectl.cluster import member_list
+from storectl.cluster.member_list import Address
+from storectl.cluster.recovery import writes
 from storectl.database import ADDRESS_OPTIONS, Row, Session, connect, describe, is_unavailable
 from storectl.errors import CommandError, Exit
-from storectl.member_list import Address
 from storectl.output import wait_for
-from storectl.recovery import writes
 
 APPLICATION = "storectl recover"
 ELECTION_SECONDS = 20

@@ -5,8 +5,8 @@ import struct
 from collections.abc import Sequence
 
 from storectl.database import Session
-from storectl.etcd import MIRROR_RECORDS, shown, status_error
-from storectl.etcd_messages import Message, classes_of, prefix_end
+from storectl.etcd.client import MIRROR_RECORDS, shown, status_error
+from storectl.etcd.messages import Message, classes_of, prefix_end
 
 RETRYABLE_CODES = (4, 14)  # DEADLINE_EXCEEDED and UNAVAILABLE
 SQL_ERROR = 255  # in place of a status code; an SQLSTATE and a message follow

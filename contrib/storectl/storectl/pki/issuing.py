@@ -5,7 +5,6 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from storectl import pem, pki
 from storectl.bundle import (
     ADMIN_ROLE,
     DESCRIPTION,
@@ -18,7 +17,8 @@ from storectl.bundle import (
 from storectl.cluster_id import founding_time
 from storectl.errors import CommandError, Exit
 from storectl.files import write_file
-from storectl.handshake import Identity
+from storectl.pki import pem, signing
+from storectl.pki.handshake import Identity
 
 ROTATION = "ca.rotation"
 RESERVED = ("admin", "ca.crt", "ca.key", ROTATION, PEER_ROLE)
@@ -83,21 +83,21 @@ def plan(request: Request) -> list[Bundle]:
     ]
 
 
-def is_working(authority: pki.Authority, path: Path) -> bool:
+def is_working(authority: signing.Authority, path: Path) -> bool:
     if not (path.exists() and path.with_suffix(".key").exists()):
         return False
     return authority.failure(Identity.read(path), is_server=path.stem == "server") is None
 
 
 def certify(
-    authority: pki.Authority, path: Path, name: str, choices: Sequence[Sequence[str]] = ((),)
+    authority: signing.Authority, path: Path, name: str, choices: Sequence[Sequence[str]] = ((),)
 ) -> dict[Path, bytes]:
     """Return the files of a certificate for the first choice of hosts that verifies.
 
     An existing key is kept, so that a member has to replace only one file.
     """
     key_path = path.with_suffix(".key")
-    key = pem.read_key(key_path) if key_path.exists() else pki.generate_key()
+    key = pem.read_key(key_path) if key_path.exists() else signing.generate_key()
     for hosts in choices:
         identity = Identity(authority.issue(key, name, hosts), pem.encode_key(key))
         reason = authority.failure(identity, is_server=bool(hosts))
@@ -111,9 +111,11 @@ def certify(
     raise CommandError(f"the CA cannot issue {path} for {', '.join(hosts) or name}: {reason}", hint)
 
 
-def server_files(authority: pki.Authority, bundle: Bundle, request: Request) -> dict[Path, bytes]:
+def server_files(
+    authority: signing.Authority, bundle: Bundle, request: Request
+) -> dict[Path, bytes]:
     path = bundle.directory / "server.crt"
-    before = pki.host_names(pem.read_certificates(path)[0]) if path.exists() else []
+    before = signing.host_names(pem.read_certificates(path)[0]) if path.exists() else []
     # The member's own host comes first, and is dropped when the member moves.
     own = bundle.member.host
     has_names = before[:1] == [own] and set(request.san) <= set(before)
@@ -127,7 +129,7 @@ def server_files(authority: pki.Authority, bundle: Bundle, request: Request) -> 
     return certify(authority, path, bundle.name, choices)
 
 
-def new_files(authority: pki.Authority, bundle: Bundle, request: Request) -> dict[Path, bytes]:
+def new_files(authority: signing.Authority, bundle: Bundle, request: Request) -> dict[Path, bytes]:
     """Return the keys and certificates that a bundle needs, without writing them."""
     files = server_files(authority, bundle, request) if bundle.role == PEER_ROLE else {}
     client = bundle.directory / "client.crt"
@@ -137,10 +139,10 @@ def new_files(authority: pki.Authority, bundle: Bundle, request: Request) -> dic
     return files
 
 
-def check(request: Request, authority: pki.Authority | None = None) -> None:
+def check(request: Request, authority: signing.Authority | None = None) -> None:
     """Raise the error that issue() would, without changing anything."""
     bundles = plan(request)
-    authority = authority or pki.Authority.load(request.directory, request.days)
+    authority = authority or signing.Authority.load(request.directory, request.days)
     for bundle in bundles:
         new_files(authority, bundle, request)
 
@@ -150,7 +152,7 @@ def certificates_of(bundle: Bundle) -> list[Path]:
     return [bundle.directory / name for name in names]
 
 
-def save_authority(authority: pki.Authority, directory: Path) -> None:
+def save_authority(authority: signing.Authority, directory: Path) -> None:
     if directory.resolve().exists() and not directory.exists():
         message = f"{directory} passes through a missing directory"
         raise CommandError(message, f"Use {directory.resolve()}.")
@@ -168,7 +170,7 @@ def issue(request: Request) -> list[tuple[Bundle, bool]]:
     A certificate is kept only if it works, so a repetition repairs an interrupted run.
     """
     bundles = plan(request)
-    authority = pki.Authority.load(request.directory, request.days)
+    authority = signing.Authority.load(request.directory, request.days)
     changes = [(bundle, new_files(authority, bundle, request)) for bundle in bundles]
     save_authority(authority, request.directory)
     for name in request.forget:

@@ -23,7 +23,7 @@ def expiry_date(pem: bytes) -> str | None:
     # This import takes longer than a whole survey of healthy members.
     from cryptography import x509
 
-    from storectl.pem import expiry
+    from storectl.pki.pem import expiry
 
     ends: dict[x509.Name, datetime] = {}
     for block in pem.split(PEM_END)[:-1]:

@@ -9,11 +9,11 @@ from typing import NamedTuple
 
 import psycopg2
 
+from storectl.backup.tenant import sources
 from storectl.database import Session
 from storectl.errors import CommandError
-from storectl.etcd_calls import EtcdCalls, call
-from storectl.etcd_messages import pb
-from storectl.tenant import sources
+from storectl.etcd.calls import EtcdCalls, call
+from storectl.etcd.messages import pb
 
 RENEWALS_PER_TTL = 3
 BATCH_RENEWALS = 100

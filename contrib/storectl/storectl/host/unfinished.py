@@ -15,8 +15,8 @@ from pathlib import Path
 from tempfile import mkdtemp
 
 from storectl.errors import CommandError
+from storectl.host.server import become, debian_configuration_root, execute
 from storectl.output import progress
-from storectl.server import become, debian_configuration_root, execute
 
 MARKER = "storectl-creating"
 SIGNATURE = b"# This cluster was created by storectl init.\n"  # starts the environment file

@@ -4,14 +4,14 @@ import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 
+from storectl.backup.tenant import records
+from storectl.backup.tenant.records import Key, Lease
 from storectl.database import Session
 from storectl.errors import CommandError, Exit
-from storectl.etcd import shown
-from storectl.etcd_calls import call
-from storectl.etcd_messages import prefix_end
-from storectl.tenant import records
-from storectl.tenant.records import Key, Lease
-from storectl.timeline import warn_of_missing_zone
+from storectl.etcd.calls import call
+from storectl.etcd.client import shown
+from storectl.etcd.messages import prefix_end
+from storectl.history.subject import warn_of_missing_zone
 
 # Fewer than 100 MB, even of the largest values that etcd's defaults allow.
 PAGE_KEYS = 64

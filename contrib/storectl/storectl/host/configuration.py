@@ -25,7 +25,7 @@ from storectl.bundle import (
 )
 from storectl.errors import CommandError
 from storectl.files import write_file
-from storectl.server import (
+from storectl.host.server import (
     DebianServer,
     Server,
     debian_clusters,

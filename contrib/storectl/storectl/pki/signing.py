@@ -14,12 +14,12 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, ed448, ed25519, padding, rsa
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID, SignatureAlgorithmOID
 
-from storectl import handshake, pem
 from storectl.bundle import Bundle, is_ip_address
 from storectl.errors import CommandError
-from storectl.handshake import Identity
 from storectl.output import warn
-from storectl.pem import PrivateKey, expiry
+from storectl.pki import handshake, pem
+from storectl.pki.handshake import Identity
+from storectl.pki.pem import PrivateKey, expiry
 
 CA_DAYS = 3650
 CLOCK_SKEW = timedelta(hours=1)

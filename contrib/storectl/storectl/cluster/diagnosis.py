@@ -15,9 +15,9 @@ from pathlib import Path
 from psycopg2.extensions import make_dsn, parse_dsn
 
 from storectl.bundle import host_and_port
+from storectl.cluster.survey import SEED, Address, Node, Probe, Survey
 from storectl.cluster_id import succeeds
 from storectl.database import NoStoreError
-from storectl.survey import SEED, Address, Node, Probe, Survey
 
 COMPARES = "It shows which writes each choice loses, and asks before it changes anything."
 

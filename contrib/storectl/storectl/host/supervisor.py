@@ -10,8 +10,8 @@ import psycopg2
 
 from storectl.database import describe
 from storectl.errors import CommandError, Exit
+from storectl.host.server import Server
 from storectl.output import progress, wait_for, warn
-from storectl.server import Server
 
 STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM)
 

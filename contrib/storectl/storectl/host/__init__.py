@@ -1,0 +1,1 @@
+"""The PostgreSQL server on this machine: creating, configuring and running it."""

@@ -1,0 +1,1 @@
+"""Certificates: reading, issuing and checking them, and replacing the CA."""
