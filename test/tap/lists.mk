@@ -1,22 +1,24 @@
 # Which TAP tests run, and in which order.
 
+tap_files = $(foreach name,$(1),$(sort $(wildcard test/tap/$(name).pl test/tap/*/$(name).pl)))
+
 # The longest ones come first, so that nobody waits for one of them at the end.
-TAP_LONGEST = $(patsubst %,test/tap/%.pl,093_torture 060_copy 071_amnesia_peers \
+TAP_LONGEST = $(call tap_files,093_torture 060_copy 071_amnesia_peers \
 	480_operator_torture \
 	136_etcd_locks 103_docs 070_amnesia 030_determinism 007_lifecycle 051_membership_refusals \
 	160_rolling_upgrade 220_storectl_cluster 211_founding_faults 380_access_matrix)
 TAP_TESTS_FILES = $(filter-out $(if $(TAP_SHORT),$(TAP_LONG) $(TAP_EXTRA)),$(TAP_LONGEST) \
-	$(filter-out $(TAP_LONGEST),$(sort $(wildcard test/tap/*.pl))))
+	$(filter-out $(TAP_LONGEST),$(call tap_files,*)))
 
 # These do not fit into the 30 minutes of scripts/check, which sets TAP_SHORT.
-TAP_LONG = $(patsubst %,test/tap/%.pl,060_copy 093_torture 070_amnesia 033_soak)
+TAP_LONG = $(call tap_files,060_copy 093_torture 070_amnesia 033_soak)
 .PHONY: tap-long
 tap-long:
 	$(MAKE) tap PROVE_TESTS='$(TAP_LONG)'
 
 # Nor do these, but the release check runs them on every server version.  scripts/check keeps
 # the tests of earlier releases, the access matrix, and at least one test of each feature.
-TAP_EXTRA = $(patsubst %,test/tap/%.pl, \
+TAP_EXTRA = $(call tap_files, \
 	004_minority 007_lifecycle 009_replay 010_slow_disk 013_full_disk 014_spares 015_ahead \
 	016_answers 017_held_up 018_name_server 019_disk_space 020_history 021_paging 022_retention \
 	023_depth 030_determinism 031_txn_ttl 041_watch_check 042_examples 043_listen 044_stalled \

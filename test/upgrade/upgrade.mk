@@ -6,7 +6,7 @@ tap: export SERVER_CONFIG = $(firstword $(wildcard $(dir $(PGXS))../../../../bin
 # scripts/check runs the long upgrade tests only for the latest release.
 .PHONY: upgrades
 upgrades:
-	STORE_ALL_RELEASES=yes PARTS='^Clusters' PROVE_TESTS='$(wildcard test/tap/16*.pl)' \
+	STORE_ALL_RELEASES=yes PARTS='^Clusters' PROVE_TESTS='$(wildcard test/tap/upgrade/16*.pl)' \
 		scripts/check
 
 # PostgreSQL 15 and 18 are obtained, unless PG_CONFIG and NEWEST_PG_CONFIG name them.

@@ -17,7 +17,6 @@ use strict;
 use warnings;
 
 use Exporter 'import';
-use FindBin;
 use IO::Socket::INET;
 use IPC::Run;
 use PostgreSQL::Test::Cluster;
@@ -40,9 +39,9 @@ CONF
 	$node->safe_psql('postgres', 'CREATE EXTENSION store');
 	StoreCluster::poll('the endpoint', sub { IO::Socket::INET->new("127.0.0.1:$port") });
 	local @ENV{qw(PGHOST PGPORT ENDPOINT)} = ($node->host, $node->port, "http://127.0.0.1:$port");
-	local $ENV{PYTHONPATH} = "$FindBin::RealBin/../../contrib/storectl";
+	local $ENV{PYTHONPATH} = "$ENV{TESTDIR}/contrib/storectl";
 	my $passed = IPC::Run::run(
-		[ '/usr/bin/python3', '-B', "$FindBin::RealBin/../mirror/$program", '-f', @tests ],
+		[ '/usr/bin/python3', '-B', "$ENV{TESTDIR}/test/mirror/$program", '-f', @tests ],
 		'<', \undef, '>&', \my $report);
 
 	ok($passed, join ' ', $program, $report =~ /^(?:FAIL|ERROR): (\w+)/mg)

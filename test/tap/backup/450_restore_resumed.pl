@@ -1,0 +1,138 @@
+# storectl snapshot restore is killed after each of its steps, and finishes when it is repeated.
+
+use strict;
+use warnings;
+
+use JSON::PP;
+use KeyObjects;
+use PostgreSQL::Test::Utils;
+use StoreCluster;
+use Storectl qw(capture succeeds fails);
+use StorectlGuards qw(refuses files);
+use Test::More;
+
+my $cluster = StoreCluster->new(steady => 1, conf => 'fsync = off');
+my ($one, $two, $three) = my @nodes = $cluster->nodes;
+my $file = PostgreSQL::Test::Utils::tempdir() . '/backup';
+my ($python) = slurp_file((capture(qw(sh -c), 'command -v storectl'))[1] =~ s/\n//r) =~ /^#!(.*)/;
+local $ENV{PGPASSFILE} = $one->basedir . '/passfile';
+
+sub sql { my ($node, $query) = @_; return $node->safe_psql('postgres', $query) }
+
+sub on
+{
+	my ($node, @arguments) = @_;
+
+	return [ 'snapshot', @arguments, '--dsn', $node->connstr('postgres') . ' user=peer' ];
+}
+
+sub restore { my ($node) = @_; return on($node, 'restore', $file, '--yes') }
+
+sub killed_after
+{
+	my ($pattern, $node) = @_;
+	my ($status, undef, $err) = capture(split(q{ }, $python),
+		"$ENV{TESTDIR}/test/tap/lib/kill_after.py", $pattern, @{ restore($node) });
+
+	return is($status, 'signal 9', "killed after $pattern") || diag($err);
+}
+
+sub put
+{
+	my ($node, $name, $value) = @_;
+
+	return sql($node, 'SELECT store.put(' . StoreCluster::configmap($name, $value) . ')');
+}
+
+sub contents
+{
+	my ($node) = @_;
+
+	return sql($node, q{SELECT store.barrier() \gset
+		TABLE store.resources ORDER BY name; TABLE store.keys ORDER BY key});
+}
+
+sub voters { return sql($one, q{SELECT count(*) FROM store.members WHERE role = 'voter'}) }
+
+sub recreate
+{
+	my ($node) = @_;
+
+	return sql($node, q{SET client_min_messages = error; DROP EXTENSION store CASCADE;
+		CREATE EXTENSION store; SELECT store.restore_as_new_cluster()});
+}
+
+my $source = StoreCluster->server('source', steady => 1, conf => 'fsync = off');
+sql($source, 'CREATE EXTENSION store');
+KeyObjects::install($source);
+put($source, $_, 1) for qw(changed deleted kept);
+sql($source, q{SELECT put('key', 'value'::text)});
+succeeds(on($source, 'save', $file), 'save');
+$source->stop;
+
+killed_after('lo_export', $one);
+killed_after('ALTER DATABASE', $one);
+killed_after('remove_member', $one);
+killed_after('remove_member', $two);
+is(voters(), 1, 'the cluster has forgotten two members');
+killed_after('restore_snapshot.*false', $three);
+
+put($one, $_, 2) for qw(changed later);
+sql($one, q{SELECT store.delete('ConfigMap', 'deleted')});
+my $expected = contents($one);
+like($expected, qr/changed.*kept.*later.*\\x6b6579/s, 'the first member has the data');
+
+killed_after('rejoin', $one);
+$three->stop;
+fails(restore($two), 3, qr/could not reach all members:\s+node3/, 'a member is down');
+$three->start;
+succeeds(restore($three), 'the restore is finished through a removed member');
+is(voters(), 3, 'all members are voters');
+is(contents($_), $expected, $_->name . ' has the snapshot and the later writes') for @nodes;
+is(files(map { $_->data_dir . '/pgsql_tmp.store_snapshot' } @nodes), '', 'no upload is left');
+refuses(sub { contents($one) },
+	restore($two), 1, qr/restored already.*were kept/s, 'a repetition after later writes');
+
+# The finished plan says nothing about a new store on the same servers.
+recreate($_) for @nodes;
+$cluster->join_node($_, $one) for $two, $three;
+killed_after('restore_snapshot.*false', $one);
+recreate($three);
+put($three, 'foreign', 1);
+refuses(sub { contents($three) },
+	restore($one), 1, qr/"node3" now holds another store/, 'a server that was reused');
+recreate($three);
+$cluster->join_node($three, $one);
+
+sql($one, q{SET allow_system_table_mods = on; CREATE TABLE lost AS TABLE store.keys;
+	DELETE FROM store.keys});
+fails(restore($one), 1, qr/could not verify member "node1"/, 'a member that lacks rows');
+sql($one, 'SET allow_system_table_mods = on; INSERT INTO store.keys TABLE lost');
+succeeds(restore($one), 'the second restore');
+my $identity = sub { sql($one, 'SELECT cluster_id, m.node_id FROM store.status, store.members m') };
+my $before = $identity->();
+succeeds(restore($three), 'a repetition without later writes');
+is($identity->(), $before, 'changes nothing');
+
+# The byte after 0x81 in a cluster ID is the highest of its founding time.
+my $certs = PostgreSQL::Test::Utils::tempdir() . '/certs';
+succeeds([ 'certs', '-d', $certs, 'node1=127.0.0.1' ], 'certificates');
+my $successor = $cluster->status($one, 'cluster_id') =~ s/^(.{14}81)../${1}ff/r;
+my $description = decode_json(slurp_file("$certs/admin/cluster.json"));
+unlink "$certs/admin/cluster.json";
+append_to_file("$certs/admin/cluster.json",
+	encode_json({ %$description, cluster_id => $successor }));
+my @certified = (@{ restore($one) }, '--certs', "$certs/admin");
+$certified[-3] .= ' sslmode=disable';
+refuses(sub { files($certs) }, \@certified, 1, qr/was replaced by $successor/,
+	'a repetition on a cluster that was recovered since');
+
+# A write that arrives between the attempts stops the restore, but costs no member.
+recreate($_) for @nodes;
+$cluster->join_node($_, $one) for $two, $three;
+killed_after('remove_member', $one);
+put($one, 'early', 1);
+refuses(sub { contents($one) }, restore($one), 1, qr/has data/, 'a cluster that got data');
+is(voters(), 3, 'the removed member is back');
+
+done_testing();

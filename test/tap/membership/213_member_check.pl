@@ -1,0 +1,110 @@
+# store.health() and store.check_members() report what will break next: differing roles,
+# grants and settings, expiring certificates, and peer credentials that no longer work.
+
+use strict;
+use warnings;
+
+use EtcdCluster;
+use PostgreSQL::Test::Utils;
+use Test::More;
+
+my $cluster = EtcdCluster->new(nodes => 2, steady => 1);
+my ($one, $two) = $cluster->nodes;
+
+sub sql
+{
+	my ($node, $sql) = @_;
+
+	return $node->safe_psql('postgres', $sql);
+}
+
+sub findings
+{
+	my ($node) = @_;
+
+	return sql($node, 'SET ROLE pg_monitor; SELECT status, message FROM store.check_members()');
+}
+
+sub health_becomes
+{
+	my ($node, $pattern, $name) = @_;
+	my $health;
+
+	$node->reload;
+	StoreCluster::poll($name,
+		sub { ($health = sql($node, 'SELECT * FROM store.health()')) =~ $pattern });
+	return like($health, $pattern, $name);
+}
+
+is(findings($two), '', 'equal members have no findings');
+health_becomes($two, qr/^OK/, 'and are healthy');
+
+# Only one of the two older members has this role.
+my $reader = q{CREATE ROLE reader; SELECT store.grant_read('reader')};
+sql($one, $reader);
+like(findings($two), qr/^WARNING\|role "reader" lacks policy read_\w+ on store.resources/,
+	'a grant on a minority is a warning');
+
+my $three = $cluster->add_server('node3', steady => 1);
+$cluster->start_endpoint($three);
+my (undef, $notices) =
+  StoreCluster::sqlstate($three, "SELECT store.join('@{[$cluster->address($one)]}')");
+like($notices, qr/not ready: .*role "app" lacks policy write_/, 'join() warns');
+is(sql($three, 'SELECT status FROM store.health()'), 'CRITICAL', 'the new member is not ready');
+ok(StoreCluster::poll('the log', sub { slurp_file($three->logfile) =~ /etcd.*role "app" lacks/ }),
+	'its etcd endpoint logs why');
+isnt(($cluster->http($three, '/readyz'))[0], 200, 'and fails the readiness probe');
+
+sql($three, q{CREATE ROLE app LOGIN PASSWORD 'secret' ROLE endpoint;
+	SELECT store.grant_keys('app', 'write')});
+ok($cluster->wait_ready($three), 'the endpoint needs only the grants on keys');
+$three->restart;
+health_becomes($three, qr/^CRITICAL\|role "reader"/, 'SQL grants count, also after a restart');
+sql($_, $reader) for $two, $three;
+health_becomes($three, qr/^OK/, 'with all grants it is ready');
+
+sql($two, q{SELECT store.revoke_read('reader')});
+health_becomes($two, qr/^CRITICAL\|role "reader"/, 'old members need what the majority has');
+like(findings($one), qr/^WARNING.* on member "node2"/, 'which warns about it');
+sql($_, q{SELECT store.grant_read('reader', kind => 'Pod')}) for $one, $two;
+sql($_, q{SELECT store.grant_read('reader', kind => 'Job')}) for $two, $three;
+like(findings($two), qr/\A(?:WARNING.*\n?){3}\z/, 'if every member lacks a grant, all stay ready');
+$cluster->sql_everywhere('DROP OWNED BY reader');
+
+sql($two, 'ALTER ROLE app PASSWORD NULL');
+like(findings($one), qr/^WARNING\|role "app" lacks a password on member "node2"/, 'attributes');
+sql($two, q{ALTER ROLE app PASSWORD 'secret'; CREATE ROLE guest IN ROLE app});
+like(findings($one), qr/role "guest" lacks policy write_/, 'role memberships');
+sql($two, 'DROP ROLE guest');
+
+sql($_, "CREATE POLICY own ON store.resources USING (name = '@{[$_->name]}')") for $cluster->nodes;
+like(findings($one), qr/policy own on store.resources differs/, 'conditions of custom policies');
+$cluster->sql_everywhere('DROP POLICY own ON store.resources');
+
+$cluster->configure($two, q{store.history_retention = '2h'});
+health_becomes($two, qr/^WARNING\|setting store.history_retention differs.*"7200s" on "node2"/,
+	'settings');
+$cluster->configure($two, q{store.history_retention = '60min'});
+health_becomes($two, qr/^OK/, 'but not their spelling');
+
+sql($three, 'ALTER ROLE peer PASSWORD $$changed$$');
+health_becomes($two, qr/^WARNING\|a new connection to member "node3" failed: .*password/,
+	'peer credentials that would fail on reconnect');
+sql($one, q{SELECT store.remove_member('node3')});
+
+$cluster->certify('server', days => 29);
+health_becomes($two, qr{^WARNING\|certificate "/CN=server" in ".*server.crt" expires on},
+	'a certificate that expires in 29 days');
+$cluster->certify('server', days => 31);
+health_becomes($two, qr/^OK/, 'but not in 31 days');
+
+$cluster->certify('second', issuer => '', is_ca => 1, days => 1);
+append_to_file($cluster->file('ca.crt'), slurp_file($cluster->file('second.crt')));
+is( sql($two, q{SELECT setting FROM store.certificates
+		WHERE subject = '/CN=second' AND not_after <= now() + '24 hours' ORDER BY 1}),
+	"sslrootcert\nstore.etcd_client_ca", 'all certificates of a bundle are listed');
+unlink $cluster->file('server.crt');
+like(findings($two), qr/could not read a certificate from ".*server.crt"/, 'a missing file');
+
+$cluster->has_no_crashes('no crashes');
+done_testing();

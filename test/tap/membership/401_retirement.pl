@@ -1,0 +1,196 @@
+# Clones, recoveries and forks: which node stops, and which recoveries are refused.
+
+use strict;
+use warnings;
+
+use Amnesia qw(copy_folder go_back_in_place);
+use DeclaredCluster;
+use PostgreSQL::Test::Cluster;
+use Test::More;
+
+my $RECOVER = 'SELECT store.recover_without_quorum(cluster_id) FROM store.status';
+my $RESTORE = 'SELECT store.restore_as_new_cluster()';
+my $DETACH = 'SELECT store.detach(cluster_id) FROM store.status';
+
+my $cluster = DeclaredCluster->new;
+my ($one, $two, $three) = $cluster->nodes;
+
+sub succeed
+{
+	my ($node, $query) = @_;
+
+	return StoreCluster::poll("$query on " . $node->name, sub { !$node->psql('postgres', $query) });
+}
+
+sub put
+{
+	my ($node, $name) = @_;
+
+	return succeed($node, 'SELECT store.put(' . StoreCluster::configmap($name, 1) . ')');
+}
+
+sub refuses
+{
+	my ($node, $query, $pattern, $name) = @_;
+
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	return like(join(' ', StoreCluster::sqlstate($node, $query)), $pattern, $name);
+}
+
+sub reports
+{
+	my ($node, $pattern, $name) = @_;
+
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	return ok($cluster->await_problem($node, $pattern), $name);
+}
+
+sub rejoin
+{
+	my ($node, $contact) = @_;
+
+	$node->safe_psql('postgres', "SELECT store.rejoin('@{[ $cluster->address($contact) ]}')");
+	return;
+}
+
+$_->start for $cluster->nodes;
+put($_, 'first') for $cluster->nodes;
+
+refuses($two, 'SELECT store.detach(gen_random_uuid())', qr/^22023 .*does not match/s,
+	'detach() needs the cluster ID');
+$two->safe_psql('postgres', $DETACH);
+$two->restart;
+reports($two, qr/an administrator has detached it/, 'detach() outlasts a restart');
+refuses($two, $RESTORE, qr/^55000 .*has not lost quorum/s, 'no recovery retires a working cluster');
+$two->safe_psql('postgres', 'SELECT store.keep_identity()');
+ok(put($two, 'resumed'), 'keep_identity() undoes detach()');
+
+# The clone has the configuration of its original, except for the port.
+{
+	my $clone = PostgreSQL::Test::Cluster->new('clone');
+
+	$two->stop;
+	copy_folder($two->data_dir, $clone->data_dir);
+	$clone->append_conf('postgresql.conf', 'port = ' . $clone->port);
+	$clone->start;
+	succeed($clone, 'SELECT store.keep_identity()');
+	reports($clone, qr/no member has reached this node/, 'a clone is silent without its original');
+	$clone->poll_query_until('postgres', 'SELECT bool_and(connected) FROM store.members');
+	$two->start;
+	reports($clone, qr/it is a clone/, 'and detaches when it finds it');
+	ok(put($two, 'original'), 'the original goes on');
+	$clone->safe_psql('postgres', $RESTORE);
+	put($clone, 'drill');
+	ok(put($two, 'beside'), 'also when the clone has become a cluster');
+	$clone->stop;
+}
+
+# From the saved disks, all members write, and two go back again.  Returns the term of that write.
+sub write_and_go_back
+{
+	my ($name) = @_;
+
+	$_->stop for $one, $two;
+	go_back_in_place($_->basedir . "/$name", $_) for $cluster->nodes;
+	$_->start for $one, $two;
+	succeed($one, 'SELECT store.barrier()');
+	$three->start;
+	put($three, "$name-on-c");
+	for my $node ($one, $two)
+	{
+		my $start = $node->safe_psql('postgres', 'SELECT start FROM store.raft_state');
+
+		$three->poll_query_until('postgres',
+			"SELECT true FROM store.raft_starts WHERE start = $start");
+	}
+	my $term = $cluster->status($three, 'term');
+
+	$_->stop for $three, $one, $two;
+	go_back_in_place($_->basedir . "/$name", $_) for $one, $two;
+	$_->start for $one, $two;
+	succeed($one, 'SELECT store.barrier()');
+	return $term;
+}
+
+# Two disks go back, and their members write another history while the third is down.
+sub fork_history
+{
+	my ($name, $in_later_term) = @_;
+	my $term;
+
+	$_->stop for $three, $one, $two;
+	copy_folder($_->data_dir, $_->basedir . "/$name") for $cluster->nodes;
+
+	# A split vote on either side makes the terms differ.
+	StoreCluster::poll('both sides to elect a leader in the same term',
+		sub { ($term = write_and_go_back($name)) == $cluster->status($one, 'term') });
+	while ($in_later_term
+		&& succeed($one, 'SELECT store.barrier()')
+		&& $cluster->status($one, 'term') <= $term)
+	{
+		$_->stop for $one, $two;
+		$_->start for $one, $two;
+	}
+	put($_, "$name-on-" . $_->name) for $one, $two;
+	return;
+}
+
+# After more writes and a restart, the third cannot tell from their messages that they went back.
+# If they have reused its terms, its log even seems to match.
+for my $in_later_term (0, 1)
+{
+	fork_history("unseen-$in_later_term", $in_later_term);
+	put($one, "more-$in_later_term-$_") for 1 .. 5;
+	$_->restart for $one, $two;
+	put($one, "restarted-$in_later_term");
+	$two->stop;
+	$three->start;
+	reports($three, $in_later_term ? qr/this node is detached/ : qr/no majority agrees/,
+		'the third has met the other side');
+
+	# It forgets what it saw before the third had applied its writes.
+	$one->restart;
+	reports($one, qr/has forked from that of "/, 'the fork is reported without a majority');
+	$two->start;
+	reports($three, qr/this node is detached/, 'the member in the minority stops');
+	reports($_, qr/has forked from that of "/, $_->name . ' reports it') for $cluster->nodes;
+	refuses($three, 'SELECT store.rejoin()', qr/^55000 .*has forked/s, 'rejoin() keeps its writes');
+	rejoin($three, $one);
+}
+
+{
+	fork_history('fenced');
+	$three->start;
+	reports($_, qr/this node is detached/, $_->name . ' is fenced') for $one, $two;
+	reports($_, qr/has forked from that of "/, $_->name . ' reports the fork') for $cluster->nodes;
+	refuses($three, $RECOVER, qr/^55000 .*has writes that this node lacks/s, 'no side is chosen');
+	refuses($one, $RESTORE, qr/^55000 .*has writes that this node lacks/s, 'without force');
+
+	$three->safe_psql('postgres', $DETACH);
+	$one->safe_psql('postgres', 'SELECT store.force_new_cluster()');
+	rejoin($_, $one) for $two, $three;
+	ok( $three->poll_query_until('postgres', 'SELECT problem IS NULL FROM store.status'),
+		'a rebuilt member reports no fork');
+}
+
+# A majority returns after one recovery, and a second recovery follows.
+{
+	put($_, 'last') for $cluster->nodes;
+	$_->stop for $two, $three;
+	succeed($one, $RECOVER);
+	put($one, 'recovered');
+	$_->start for $two, $three;
+	reports($_, qr/replaced by the recovered cluster/, $_->name . ' is retired') for $two, $three;
+	ok(put($one, 'unharmed'), 'the recovered cluster goes on');
+
+	$one->stop;
+	$two->safe_psql('postgres', $RESTORE);
+	put($two, 'later');
+	$one->start;
+	reports($one, qr/recovered cluster \S+ on "b"/, 'of two recoveries, the earlier one stops');
+	rejoin($_, $two) for $one, $three;
+	is($three->safe_psql('postgres', q{SELECT store.get('ConfigMap', 'later', 'default') IS NULL}),
+		'f', 'retired members can be rebuilt');
+}
+
+done_testing();

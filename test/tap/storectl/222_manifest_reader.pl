@@ -1,0 +1,20 @@
+# The parsers of storectl, without a server.  FUZZ_ROUNDS=n runs the properties for longer.
+
+use strict;
+use warnings;
+
+use Storectl qw(capture);
+use Test::More;
+
+my $top = $ENV{TESTDIR};
+local $ENV{PYTHONPATH} = "$top/contrib/storectl";
+local $ENV{STORE_SEED} = $ENV{STORE_SEED} // int(rand(1_000_000));
+
+for my $group (qw(Examples Limits Properties))
+{
+	my ($status, undef, $err) =
+	  capture('/usr/bin/python3', '-B', "$top/test/storectl/test_parsers.py", $group);
+	is($status, 0, $group) or diag("STORE_SEED=$ENV{STORE_SEED}\n$err");
+}
+
+done_testing();

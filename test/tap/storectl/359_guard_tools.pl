@@ -1,0 +1,111 @@
+# storectl apply and get, etcd-copy and the container's start script write and show no more
+# than they were asked to.
+
+use strict;
+use warnings;
+
+use EtcdCluster;
+use KeyObjects;
+use PostgreSQL::Test::Utils;
+use Storectl qw(capture storectl succeeds);
+use StorectlGuards qw(refuses keys_of mode tls_options);
+use Test::More;
+
+my $contrib = "$ENV{TESTDIR}/contrib";
+my $cluster = EtcdCluster->new(nodes => 1, conf => 'fsync = off');
+my ($node) = $cluster->nodes;
+KeyObjects::install($node);
+local @ENV{qw(PGHOST PGPORT)} = ($node->host, $node->port);
+
+sub sql { my ($query, $where) = @_; return ($where // $node)->safe_psql('postgres', $query) }
+
+sub resources { return sql('SELECT object FROM store.resources ORDER BY uid') }
+
+sql(q{CREATE ROLE deployer LOGIN;
+	SELECT store.grant_write('deployer'), store.grant_write('deployer', kind => 'Secret')});
+sql(q{SELECT store.apply(object('Secret', 'shop', 'db', '{"data": {"k": "aHVudGVyMg=="}}'), 'x')});
+
+my @apply = qw(apply --dsn=user=deployer -f -);
+my $secret = "{apiVersion: v1, kind: Secret, metadata: {name: db, namespace: shop},"
+  . " stringData: {k: hunter3}}";
+refuses(\&resources, [ @apply, '--dry-run', \$secret ], 0, qr//, 'a dry run');
+refuses(\&resources, [ @apply, '--server-side', \$secret ], 1, qr/other owners/, 'a conflict');
+refuses(\&resources, [ @apply, qw(-n test), \$secret ], 1, qr/not match/, 'another namespace');
+refuses(\&resources, [ @apply, qw(-l a=b), \$secret ], 1, qr/no objects/, 'an unselected object');
+refuses(\&resources, [ @apply, \<<'YAML' ], 1, qr/Definition was refused/, 'a refused definition');
+{apiVersion: example.com/v1, kind: Mouse, metadata: {name: jerry}}
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata: {name: mice.example.com}
+spec:
+  group: example.com
+  scope: Cluster
+  names: {kind: Mouse, plural: mice}
+  versions: [{name: v1, served: true, storage: true, typo: {}}]
+YAML
+like(succeeds([qw(get secrets -n shop --dsn=user=deployer)], 'get'),
+	qr/^db +Opaque +1 /m, 'a table shows no value of a Secret');
+
+# The owner of a database can set its search_path.
+sql(q{CREATE FUNCTION public.current_database() RETURNS name RETURN 'hijacked'});
+my (undef, $status) = storectl('status', '--dsn=options=-csearch_path=public,pg_catalog');
+like($status, qr/^node1 .* leader /m, 'functions of users do not replace built-in ones');
+
+# etcd-copy
+my $target = $cluster->add_server('target', conf => 'fsync = off');
+KeyObjects::install($target);
+sql(q{CREATE ROLE app LOGIN ROLE endpoint; SELECT store.grant_keys('app', 'write')}, $target);
+$cluster->start_endpoint($target);
+$cluster->wait_ready($target);
+
+sub copy_is_refused
+{
+	my ($message, $name) = @_;
+	my $before = keys_of($target, '');
+	my ($code, undef, $error) = capture("$contrib/kubernetes/etcd-copy",
+		tls_options($cluster, 'from'), tls_options($cluster, 'to'),
+		$cluster->url($node), $cluster->url($target));
+
+	like("$code $error", qr/^1 .*$message/s, $name);
+	is(keys_of($target, ''), $before, "$name: nothing changed");
+	return;
+}
+
+sql(q{SELECT put('/registry/a', 'old')});
+sql(q{SELECT put('/registry/b', 'live')}, $target);
+copy_is_refused(qr/has keys below/, 'a target with keys');
+sql(q{SELECT del('/registry/b'), etcd('Lease/LeaseGrant', ARRAY[pb(1, 9999) || pb(2, 7)]),
+	etcd('KV/Put', ARRAY[pb(1, '/registry/a') || pb(2, 'live') || pb(3, 7)])}, $target);
+copy_is_refused(qr/another client writes/, 'a key that the first check did not see');
+
+# A container that is to join.  psql does nothing and postgres only prints a setting, so the
+# script prepares the data directory and ends.
+my $joiner = PostgreSQL::Test::Cluster->new('joiner');
+my $top = PostgreSQL::Test::Utils::tempdir;
+symlink '/bin/true', "$top/psql" or die "symlink: $!";
+{
+	local $ENV{PATH} = "$top:$ENV{PATH}";
+	local @ENV{qw(PGDATA PGPASSFILE POSTGRES_PASSWORD STORE_JOIN STORE_NAME)} =
+	  ($top, "$top/passfile", 'secret', '127.0.0.1', 'joiner');
+	is((capture("$contrib/container/start", qw(-C port)))[0], 0, 'the container starts');
+}
+is(mode("$top/passfile"), 600, 'its password is private');
+rename "$top/server", $joiner->data_dir or die "rename: $!";
+$joiner->append_conf('postgresql.conf', sprintf(<<'CONF', $joiner->port, $joiner->host));
+port = %d
+unix_socket_directories = '%s'
+listen_addresses = ''
+store.etcd_listen = ''
+CONF
+$joiner->start;
+local $ENV{PGPASSFILE} = "$top/passfile";
+sql('CREATE EXTENSION store', $joiner);
+ok($joiner->poll_query_until('postgres', q{SELECT state <> 'starting' FROM store.status}),
+	'its server starts');
+is(sql('SELECT state FROM store.status', $joiner), 'unjoined', 'it founds no store of its own');
+my ($failure) =
+  StoreCluster::sqlstate($joiner, 'SELECT store.put(' . StoreCluster::configmap('a', 1) . ')');
+like($failure, qr/^RS5/, 'and accepts no write that joining would discard');
+
+done_testing();

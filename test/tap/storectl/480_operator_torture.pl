@@ -1,0 +1,34 @@
+# Short sequences of "make operator-torture", and the tests of its rules; see test/operator.
+
+use strict;
+use warnings;
+
+use PostgreSQL::Test::Utils;
+use Storectl qw(capture);
+use Test::More;
+
+my $top = $ENV{TESTDIR};
+my @python = ('/usr/bin/python3', '-B');
+
+my ($status, $out, $err) = capture(@python, "$top/test/operator/test_checks.py");
+is($status, 0, 'each rule rejects what breaks it') or diag($err);
+
+my @SEQUENCES = (
+	[ 1, 'grow wipe_first' ],
+	[ 2, 'deploy returning_majority' ],
+	[ 4, 'deploy clones roll_back_all' ]);
+for (@SEQUENCES)
+{
+	my ($seed, $episodes) = @$_;
+
+	($status, $out, $err) = capture(
+		@python, "$top/test/operator/main.py",
+		'--preload' => "$top/build/operator_preload.so",
+		'--artifacts' => "$PostgreSQL::Test::Utils::log_path/operator",
+		'--seed' => $seed,
+		'--episodes' => split(' ', $episodes));
+	diag("$out$err") if $status ne '0';
+	is($status, 0, "seed $seed: $episodes");
+}
+
+done_testing();
