@@ -9,6 +9,6 @@ COMMIT ?= $(shell git -C '$(CURDIR)' rev-parse --short HEAD 2>/dev/null)
 .PHONY: dear-calls
 dear-calls:
 	ulimit -v 4000000; \
-	DEAR_SECONDS=$$(($(or $(MINUTES),1) * 60)) DEAR_SEED='$(SEED)' DEAR_NODES='$(NODES)' \
+	DEAR_SECONDS=$$(($(or $(MINUTES),1) * 60)) DEAR_NODES='$(NODES)' \
 	DEAR_COMMIT='$(COMMIT)' \
 	$(MAKE) tap PROVE_TESTS=$(DEAR_DIR)/search.pl PROVE_FLAGS=--verbose

@@ -14,7 +14,7 @@
 #
 # With DEAR_STEPS=1 it shows what each call costs that it makes.
 #
-# "make dear-calls" sets DEAR_SECONDS, DEAR_SEED, DEAR_NODES and DEAR_COMMIT.  The
+# "make dear-calls" sets DEAR_SECONDS, DEAR_NODES and DEAR_COMMIT.  The
 # seed decides what is tried, as far as equal calls cost about the same.
 
 use strict;
@@ -27,6 +27,7 @@ use Calls qw(seeds random_case mutate size statements family);
 use IPC::Run;
 use List::Util qw(max min sum0 uniq);
 use PostgreSQL::Test::Utils;
+use Seed qw(seed);
 use StoreCluster;
 use Test::More;
 use Time::HiRes qw(time);
@@ -35,10 +36,8 @@ my $MAX_DELAY_S = 1;
 my $MAX_MEMORY_MB = 64;
 
 my $seconds = $ENV{DEAR_SECONDS} || 60;
-my $seed = $ENV{DEAR_SEED} || int(rand(1_000_000_000));
+my $seed = seed();
 my $n_nodes = $ENV{DEAR_NODES} || 1;
-note("seed $seed");
-srand($seed);
 
 # A statement that takes longer than this is a find, whatever else it costs.
 my $TIMEOUT_S = 20;

@@ -1,17 +1,18 @@
 # Random requests to an etcd and to the store's endpoint, whose answers must be equal:
 # "make etcd-compare".  The work is done by test/etcd/compare; this starts the servers.
 #
-# ETCD: the program etcd, one on the PATH by default.  COMPARE_REQUESTS (100000),
-# COMPARE_SEED (any).
+# ETCD: the program etcd, one on the PATH by default.  COMPARE_REQUESTS (100000), SEED.
 
 use strict;
 use warnings;
 
 use IPC::Run;
 use PostgreSQL::Test::Utils;
+use Seed qw(seed);
 use StoreCluster;
 use Test::More;
 
+my $seed = seed();
 my $etcd = $ENV{ETCD} || 'etcd';
 my $data = PostgreSQL::Test::Utils::tempdir();
 my ($etcd_port, $peer_port, $store_port) =
@@ -54,7 +55,7 @@ ok( IPC::Run::run(
 			'build/etcd_compare', '--etcd', "127.0.0.1:$etcd_port",
 			'--store', "127.0.0.1:$store_port",
 			'--requests', $ENV{COMPARE_REQUESTS} || 100_000,
-			$ENV{COMPARE_SEED} ? ('--seed', $ENV{COMPARE_SEED}) : ()
+			'--seed', $seed
 		],
 		'<', \undef, '>&', sub { note($_[0]); }),
 	'the store answers like an etcd');

@@ -13,14 +13,14 @@ build/etcd_compare build/etcd_robustness: build/etcd_%: FORCE
 
 .PHONY: FORCE etcd-compare etcd-robustness
 etcd-compare: build/etcd_compare
-	ETCD='$(ETCD)' COMPARE_SEED='$(SEED)' COMPARE_REQUESTS='$(REQUESTS)' \
+	ETCD='$(ETCD)' COMPARE_REQUESTS='$(REQUESTS)' \
 	$(MAKE) tap PROVE_TESTS=test/etcd/compare.pl PROVE_FLAGS=--verbose
 
 # One history per minute: to refute a longer one, the validators need more than 16 GB of memory.
 etcd-robustness: build/etcd_robustness
 	for i in $$(seq 0 $$(($(or $(MINUTES),5) - 1))); do \
-		ROBUSTNESS_SEED=$(if $(SEED),$$(($(SEED) + i))) \
-		$(MAKE) tap PROVE_TESTS=test/etcd/robustness.pl PROVE_FLAGS=--verbose || exit; \
+		$(MAKE) tap SEED=$(if $(SEED),$$(($(SEED) + i))) \
+			PROVE_TESTS=test/etcd/robustness.pl PROVE_FLAGS=--verbose || exit; \
 	done
 
 # Patroni, on the PATH, with the endpoint for its etcd.

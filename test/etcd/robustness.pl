@@ -2,7 +2,7 @@
 # cut off, and the program store-etcd is killed: "make etcd-robustness".  The work is done by
 # test/etcd/robustness; this starts the servers, and makes the trouble.
 #
-# ROBUSTNESS_SECONDS (60), ROBUSTNESS_SEED (any).
+# ROBUSTNESS_SECONDS (60), SEED (any).
 
 use strict;
 use warnings;
@@ -10,12 +10,13 @@ use warnings;
 use IPC::Run;
 use Network;
 use PostgreSQL::Test::Utils;
+use Seed qw(seed);
 use StoreCluster;
 use Test::More;
 use Time::HiRes qw(time);
 
 my $seconds = $ENV{ROBUSTNESS_SECONDS} || 60;
-my $seed = $ENV{ROBUSTNESS_SEED} || int(rand(1_000_000_000));
+my $seed = seed();
 my $network = Network->new($seed);
 my %port;
 my $run;
@@ -113,7 +114,6 @@ $run = IPC::Run::start(
 	],
 	'<', \undef, '>&', sub { note($_[0]); });
 
-srand($seed);
 my $end = time() + $seconds;
 my %count;
 while ($end - time() > 15)

@@ -2,7 +2,7 @@
 #
 #   make fuzz [FUZZ_SECONDS=60] [FUZZ_SEED=n] [JOBS=2]
 #   make raft-tidy
-#   make raft-sanitize [FIRST=1] [SANITIZE_SEEDS=100] [JOBS=2]
+#   make raft-sanitize [SEED=n] [SANITIZE_SEEDS=100] [JOBS=2]
 #
 # Needs clang with its runtime (Debian: clang; it brings libclang-rt-14-dev or
 # what its version is) and clang-tidy.
@@ -107,7 +107,7 @@ raft-tidy:
 SANITIZE_SEEDS ?= 100
 .PHONY: raft-sanitize
 raft-sanitize: build/sanitize/raft_sim
-	build/sanitize/raft_sim -k -j $(JOBS) $(FIRST) $(SANITIZE_SEEDS)
+	build/sanitize/raft_sim -k -j $(JOBS) $(RAFT_FIRST) $(SANITIZE_SEEDS)
 
 build/sanitize/raft_sim: $(wildcard test/raft/sim*.[ch] src/raft/*.[ch])
 	@mkdir -p $(@D)

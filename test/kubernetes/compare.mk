@@ -6,9 +6,9 @@ WRITES ?= 2000
 
 .PHONY: kubernetes-compare kubernetes-validation
 kubernetes-compare:
-	$(MAKE) tap PROVE_TESTS='test/kubernetes/compare.pl :: compare.py $(WRITES) $(or $(SEED),1)' \
+	$(MAKE) tap PROVE_TESTS='test/kubernetes/compare.pl :: compare.py $(WRITES)' \
 		PROVE_FLAGS=--verbose
 
 kubernetes-validation:
 	$(MAKE) tap PROVE_FLAGS=--verbose \
-		PROVE_TESTS='test/kubernetes/compare.pl :: validation.py $(WRITES) $(or $(SEED),1)'
+		PROVE_TESTS='test/kubernetes/compare.pl :: validation.py $(WRITES)'

@@ -5,10 +5,12 @@ use warnings;
 
 use IPC::Run;
 use PostgreSQL::Test::Utils;
+use Seed qw(seed);
 use StoreCluster;
 use Test::More;
 
-my ($script, $writes, $seed) = @ARGV;
+my ($script, $writes) = @ARGV;
+my $seed = seed();
 my $directory = PostgreSQL::Test::Utils::tempdir;
 my $cluster = StoreCluster->new;
 my ($follower) = $cluster->others($cluster->wait_for_leader);

@@ -7,5 +7,5 @@
 
 .PHONY: mirror-faults
 mirror-faults:
-	SEED='$(or $(SEED),$(shell date +%s))' ROUNDS='$(or $(ROUNDS),30)' \
+	ROUNDS='$(or $(ROUNDS),30)' \
 	$(MAKE) tap PROVE_TESTS=test/mirror/real_etcd.pl PROVE_FLAGS=--verbose

@@ -5,9 +5,10 @@ use warnings;
 
 use MirrorSuite qw(run_suite);
 use PostgreSQL::Test::Cluster;
+use Seed qw(seed);
 use Test::More;
 
-note("SEED=$ENV{SEED} ROUNDS=$ENV{ROUNDS}");
+seed();
 local $ENV{ETCD_PORTS} = join ' ', map { PostgreSQL::Test::Cluster::get_free_port() } 1 .. 2;
 run_suite('faults.py', 'Faults');
 

@@ -5,5 +5,5 @@
 .PHONY: quantity-compare
 quantity-compare:
 	@$(MKDIR_P) build
-	go -C test/quantity run . -seed $(or $(SEED),1) >build/quantities.tsv
+	go -C test/quantity run . -seed $$(test/lib/seed) >build/quantities.tsv
 	$(MAKE) tap PROVE_TESTS=test/quantity/compare.pl PROVE_FLAGS=--verbose

@@ -1,8 +1,8 @@
 # The proof of src/raft: simulator, oracle, coverage.  "make mutants ONLY=raft-sim"
 # breaks one rule of the core at a time, which the simulator must notice.
 #
-#   make raft-sim [FIRST=1] [SEEDS=1000] [JOBS=2]
-#   make raft-soak [SOAK_SECONDS=3600] [JOBS=2]
+#   make raft-sim [SEED=n] [SEEDS=1000] [JOBS=2]    SEEDS histories, from seed n on
+#   make raft-soak [SEED=n] [SOAK_SECONDS=3600] [JOBS=2]
 #   make raft-sim-tiny                      with tiny limits
 #   make raft-sim-sanitized                 under the sanitizers
 #   make raft-oracle
@@ -24,20 +24,20 @@ RAFT_SIM_C = $(wildcard $(RAFT_SIM_DIR)/sim*.c)
 RAFT_SIM_O = $(patsubst $(RAFT_SIM_DIR)/%.c,$(RAFT_BUILD)/%.o,$(RAFT_SIM_C))
 RAFT_CORE_O = $(patsubst $(RAFT_SRC)/%.c,$(RAFT_BUILD)/core_%.o,$(RAFT_CORE_C))
 
-FIRST ?= 1
+RAFT_FIRST = $$($(RAFT_SIM_DIR)/../lib/seed)
 SEEDS ?= 1000
 JOBS ?= 2
 
 .PHONY: raft-sim
 raft-sim: $(RAFT_BUILD)/raft_sim
-	$(RAFT_BUILD)/raft_sim -k -j $(JOBS) $(FIRST) $(SEEDS)
+	$(RAFT_BUILD)/raft_sim -k -j $(JOBS) $(RAFT_FIRST) $(SEEDS)
 
 # The same under the sanitizers.
 RAFT_SAN = -fsanitize=address,undefined -fno-sanitize-recover=all
 
 .PHONY: raft-sim-sanitized
 raft-sim-sanitized: $(RAFT_BUILD)/raft_sim_sanitized
-	$(RAFT_BUILD)/raft_sim_sanitized -k -j $(JOBS) $(FIRST) $(SEEDS)
+	$(RAFT_BUILD)/raft_sim_sanitized -k -j $(JOBS) $(RAFT_FIRST) $(SEEDS)
 
 $(RAFT_BUILD)/raft_sim_sanitized: $(RAFT_SIM_C) $(RAFT_CORE_C) $(RAFT_CORE_H) $(RAFT_SIM_DIR)/sim.h
 	@mkdir -p $(RAFT_BUILD)
@@ -50,7 +50,7 @@ RAFT_TINY_LIMITS = MAX_BATCH=3 MAX_INFLIGHT=2 MAX_UNCOMMITTED=24 MAX_READS=4 \
 
 .PHONY: raft-sim-tiny
 raft-sim-tiny: $(RAFT_TINY)/raft_sim
-	$(RAFT_TINY)/raft_sim -k -j $(JOBS) $(FIRST) $(SEEDS)
+	$(RAFT_TINY)/raft_sim -k -j $(JOBS) $(RAFT_FIRST) $(SEEDS)
 
 $(RAFT_TINY)/raft_sim: $(RAFT_CORE_C) $(RAFT_CORE_H) $(RAFT_SIM_C) $(RAFT_SIM_DIR)/sim.h
 	@mkdir -p $(RAFT_TINY)
@@ -64,8 +64,8 @@ $(RAFT_TINY)/raft_sim: $(RAFT_CORE_C) $(RAFT_CORE_H) $(RAFT_SIM_C) $(RAFT_SIM_DI
 # Quorums and the shape of the log, done a second time and compared.
 .PHONY: raft-oracle
 raft-oracle: $(RAFT_BUILD)/raft_oracle $(RAFT_TINY)/raft_oracle
-	$(RAFT_BUILD)/raft_oracle 1 500
-	$(RAFT_TINY)/raft_oracle 1 3000
+	$(RAFT_BUILD)/raft_oracle $(RAFT_FIRST) 500
+	$(RAFT_TINY)/raft_oracle $(RAFT_FIRST) 3000
 
 $(RAFT_BUILD)/raft_oracle: $(RAFT_SIM_DIR)/oracle.c $(RAFT_CORE_O)
 	$(RAFT_CC) $(RAFT_SIM_CFLAGS) -I$(RAFT_SRC) $(RAFT_SIM_WARNINGS) -o $@ $^
@@ -102,11 +102,10 @@ raft-coverage: $(RAFT_SIM_O)
 
 # An hour of new seeds.
 SOAK_SECONDS ?= 3600
-SOAK_FIRST ?= 1000000
 
 .PHONY: raft-soak
 raft-soak: $(RAFT_BUILD)/raft_sim
-	$(RAFT_BUILD)/raft_sim -k -j $(JOBS) -t $(SOAK_SECONDS) $(SOAK_FIRST) 1000000000
+	$(RAFT_BUILD)/raft_sim -k -j $(JOBS) -t $(SOAK_SECONDS) $(RAFT_FIRST) 1000000000
 
 $(RAFT_BUILD)/raft_sim: $(RAFT_SIM_O) $(RAFT_CORE_O)
 	$(RAFT_CC) -o $@ $^

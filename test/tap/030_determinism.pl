@@ -8,19 +8,17 @@ use IPC::Run;
 use JSON::PP;
 use List::Util qw(uniq);
 use PostgreSQL::Test::Utils;
+use Seed qw(seed);
 use StoreCluster;
 use Test::More;
 
-my $seed = $ENV{STORE_TEST_SEED} // int(rand(2**31));
+seed();
 my $COMMANDS = 24_000;    # of which some never reach the log
 my $ENTRIES = 20_000;
 my $PHASES = 4;
 my $SESSIONS = 6;
 
 my $json = JSON::PP->new->canonical->allow_nonref;
-
-note("STORE_TEST_SEED=$seed replays the commands");
-srand($seed);
 
 # ----------------------------------------------------------------------------
 # Commands

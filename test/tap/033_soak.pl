@@ -12,14 +12,13 @@ use warnings;
 use IPC::Run;
 use POSIX ();
 use PostgreSQL::Test::Utils;
+use Seed qw(seed);
 use StoreCluster;
 use Test::More;
 use Time::HiRes qw(time);
 
 my $seconds = $ENV{SOAK_SECONDS} || 15;
-my $seed = $ENV{SOAK_SEED} || int(rand(1_000_000_000));
-note("seed $seed");
-srand($seed);
+my $seed = seed();
 
 # What a worker may have more at the end than when a quarter of the time has
 # passed: caches fill slowly, and the raft worker keeps 16 MB of the log at hand

@@ -2,7 +2,7 @@
 # writes: each is told what the history says it should be, and nothing else.
 # The work is done by test/watch; this starts its servers, and reads its report.
 #
-# WATCH_SECONDS (20), WATCH_SEED, WATCH_RATE (60 writes a second): see "make
+# WATCH_SECONDS (20), SEED, WATCH_RATE (60 writes a second): see "make
 # watch-check".
 
 use strict;
@@ -10,11 +10,12 @@ use warnings;
 
 use IPC::Run;
 use PostgreSQL::Test::Utils;
+use Seed qw(seed);
 use StoreCluster;
 use Test::More;
 
 my $seconds = $ENV{WATCH_SECONDS} || 20;
-my $seed = $ENV{WATCH_SEED} || int(rand(1_000_000_000));
+my $seed = seed();
 my $rate = $ENV{WATCH_RATE} || 60;
 
 # When a node is down, its clients go to the others.

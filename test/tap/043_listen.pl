@@ -7,12 +7,11 @@ use warnings;
 
 use JSON::PP;
 use PostgreSQL::Test::Utils;
+use Seed qw(seed);
 use StoreCluster;
 use Test::More;
 
-my $seed = $ENV{STORE_SEED} // int(rand(1_000_000));
-diag("STORE_SEED=$seed");
-srand($seed);
+seed();
 
 my $cluster = StoreCluster->new(
 	nodes => 1,

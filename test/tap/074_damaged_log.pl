@@ -8,8 +8,11 @@ use FindBin;
 use lib "$FindBin::RealBin/lib";
 
 use PostgreSQL::Test::Utils;
+use Seed qw(seed);
 use StoreCluster;
 use Test::More;
+
+seed();
 
 my $INSIST = 'SET allow_system_table_mods = on;';
 my $LOG = join ', ', map { "store.raft_log_$_" } 0 .. 3;

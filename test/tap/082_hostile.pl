@@ -9,13 +9,12 @@ use IO::Select;
 use IO::Socket::UNIX;
 use IPC::Run;
 use PostgreSQL::Test::Utils;
+use Seed qw(seed);
 use StoreCluster;
 use Test::More;
 
 my $ROUNDS = 300;
-my $seed = $ENV{HOSTILE_SEED} || int(rand(1_000_000_000));
-note("seed $seed");
-srand($seed);
+seed();
 
 # An election would be due to them; but not because the machine has other work.
 my $cluster = StoreCluster->new(conf => "store.election_timeout = '10s'\n");

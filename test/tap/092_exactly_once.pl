@@ -5,18 +5,19 @@
 # one whose server gets a copy, which says nothing of single writes; but the log is
 # large enough here that nobody needs one.)
 #
-# EXACTLY_ONCE_SECONDS (15), EXACTLY_ONCE_SEED.
+# EXACTLY_ONCE_SECONDS (15), SEED.
 
 use strict;
 use warnings;
 
 use IPC::Run;
 use PostgreSQL::Test::Utils;
+use Seed qw(seed);
 use StoreCluster;
 use Test::More;
 
 my $seconds = $ENV{EXACTLY_ONCE_SECONDS} || 15;
-my $seed = $ENV{EXACTLY_ONCE_SEED} || int(rand(1_000_000_000));
+my $seed = seed();
 my $history = "$PostgreSQL::Test::Utils::tmp_check/exactly_once.history";
 my $faults = 'kill of the leader,end of a raft worker,end of an apply worker,stop of a raft worker,'
   . 'transfer,end of links';

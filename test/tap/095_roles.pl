@@ -4,7 +4,7 @@
 # whatever brings one to a role is judged: rows, errors with all their fields, notices,
 # notifications.
 #
-# ROLES_CALLS (20000), ROLES_SEED (1).
+# ROLES_CALLS (20000), SEED (1).
 
 use strict;
 use warnings;
@@ -17,15 +17,14 @@ use List::Util qw(any max uniq);
 use PostgreSQL::Test::Utils;
 use RoleFunctions;
 use RoleModel;
+use Seed qw(seed);
 use StoreCluster;
 use Test::More;
 use WireClient;
 
 my $CALLS = $ENV{ROLES_CALLS} || 20_000;
 my $CALLS_PER_GRANT = 30;
-my $seed = $ENV{ROLES_SEED} || 1;
-srand($seed);
-diag("ROLES_SEED=$seed");
+seed();
 
 # DROP OWNED and an ANALYZE of the same table can be a deadlock: that is PostgreSQL's.
 my $node = StoreCluster->server('node', conf => <<'EOC');

@@ -9,6 +9,7 @@ use lib "$FindBin::RealBin/lib";
 use JSON::PP;
 use PostgreSQL::Test::Cluster;
 use PostgreSQL::Test::Utils;
+use Seed qw(seed);
 use StoreCluster;
 use Test::More;
 
@@ -195,9 +196,7 @@ is_deeply([ @{ $json->decode($plain) }{qw(merged first)} ],
 	[ { app => 'web', tier => 'back' }, { a => 1, b => 2 } ], 'and merged mappings');
 
 # Whatever strings a resource has, what is printed of it says the same.
-my $seed = $ENV{STORE_SEED} // int(rand(1_000_000));
-diag("STORE_SEED=$seed");
-srand($seed);
+seed();
 my @pieces = (
 	(map { $_->[0] } @plain),
 	split(/ /, q(7310e25 0123e4 0b1 - . + ... --- ? : | > # & * ! % @ ` ' " \\ [ ] { } ,)),

@@ -1,6 +1,6 @@
 # Clients of etcd that mean harm, with no credentials: noise, floods, endless heads, thousands
 # of connections.  Each is refused, counted, and others are served all the while.
-# HOSTILE_SEED replays the noise.
+# SEED replays the noise.
 
 use strict;
 use warnings;
@@ -16,6 +16,7 @@ use IO::Socket::INET;
 use JSON::PP;
 use MIME::Base64;
 use PostgreSQL::Test::Utils;
+use Seed qw(seed);
 use StoreCluster;
 use Test::More;
 use Time::HiRes qw(time);
@@ -27,9 +28,7 @@ use constant { END_STREAM => 1, END_HEADERS => 4 };
 my $N_IDLE = 10_000;
 my $N_DESCRIPTORS = 400;    # of the program that has few
 
-my $seed = $ENV{HOSTILE_SEED} || int(rand(1_000_000_000));
-srand($seed);
-diag("HOSTILE_SEED=$seed");
+seed();
 local $SIG{PIPE} = 'IGNORE';
 
 my $cluster = StoreCluster->new(nodes => 1);

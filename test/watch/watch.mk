@@ -37,6 +37,6 @@ tap: build/watch_check $(WATCH_EXAMPLES)
 
 .PHONY: watch-check
 watch-check: build/watch_check
-	WATCH_SECONDS=$$(($(MINUTES) * 60)) WATCH_SEED='$(SEED)' WATCH_RATE='$(RATE)' \
+	WATCH_SECONDS=$$(($(MINUTES) * 60)) WATCH_RATE='$(RATE)' \
 	$(MAKE) tap PROVE_FLAGS=--verbose \
 		PROVE_TESTS='test/tap/041_watch_check.pl test/tap/sql/510_watch_failover.pl'

@@ -6,7 +6,10 @@ use warnings;
 use Digest::SHA qw(sha256);
 use EtcdCluster qw(b64);
 use PostgreSQL::Test::Utils;
+use Seed qw(seed);
 use Test::More;
+
+seed();
 
 my $cluster = EtcdCluster->new(nodes => 1);
 my ($node) = $cluster->nodes;

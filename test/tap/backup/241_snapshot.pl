@@ -7,11 +7,10 @@ use Carp;
 use Digest::SHA qw(sha256);
 use EtcdCluster qw(b64);
 use PostgreSQL::Test::Utils;
+use Seed qw(seed);
 use Test::More;
 
-my $seed = $ENV{SEED} // 1;
-note "seed $seed";
-srand $seed;
+seed();
 
 my $directory = PostgreSQL::Test::Utils::tempdir();
 my $file = "$directory/snapshot";

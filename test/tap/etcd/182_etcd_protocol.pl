@@ -9,6 +9,7 @@ use IO::Compress::Gzip qw(gzip);
 use IO::Socket::INET;
 use JSON::PP;
 use PostgreSQL::Test::Utils;
+use Seed qw(seed);
 use Test::More;
 
 my $MB = 1024 * 1024;
@@ -89,8 +90,7 @@ is(grpc($range, substr(compressed($get), 0, -1), 'gzip'), 13, 'truncated gzip is
 is(grpc($range, $get, 'snappy'), 12, 'another encoding is Unimplemented');
 is(grpc($range, compressed("\0" x (11 * $MB)), 'gzip'), 8, 'the size limit applies after gzip');
 
-my $seed = $ENV{SEED} || 1;
-srand $seed;
+my $seed = seed();
 my @statuses;
 for (1 .. 20)
 {

@@ -7,11 +7,10 @@ use warnings;
 use EtcdCluster qw(b64);
 use List::Util qw(min);
 use MIME::Base64;
+use Seed qw(seed);
 use Test::More;
 
-my $seed = $ENV{SEED} // 1;
-note "seed $seed";
-srand $seed;
+seed();
 
 my $cluster = EtcdCluster->new(steady => 1, conf => "store.history_size = 3MB\n");
 my $leader = $cluster->wait_for_leader;

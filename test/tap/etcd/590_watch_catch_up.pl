@@ -7,11 +7,12 @@ use EtcdCluster qw(b64);
 use EtcdSql;
 use JSON::PP;
 use PostgreSQL::Test::Utils;
+use Seed qw(seed);
 use Test::More;
 
 my $cluster = EtcdCluster->new(nodes => 1, conf => "store.history_size = 24MB\n");
 my ($node) = $cluster->nodes;
-my $seed = $ENV{SEED} // 1;
+my $seed = seed();
 
 sub sql { my ($query) = @_; return $node->safe_psql('postgres', $query) }
 
@@ -35,7 +36,6 @@ sub watch
 	return $stream;
 }
 
-note("seed $seed");
 EtcdSql::install($node);
 $cluster->add_role('other', read => '');
 my $start = put('/start');

@@ -1,17 +1,16 @@
 # store.objects_at and store.changes against states recorded during a random workload on a
-# follower (HISTORY_SEED), then field managers, row security, compaction and store.quantity.
+# follower (SEED), then field managers, row security, compaction and store.quantity.
 
 use strict;
 use warnings;
 
 use JSON::PP;
 use KeyObjects;
+use Seed qw(seed);
 use StoreCluster;
 use Test::More;
 
-my $seed = $ENV{HISTORY_SEED} // 1;
-note("seed $seed");
-srand($seed);
+seed();
 
 my $json = JSON::PP->new->canonical->allow_nonref;
 my $cluster = StoreCluster->new(steady => 1, conf => "fsync = off\njit = off");

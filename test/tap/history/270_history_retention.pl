@@ -1,17 +1,16 @@
 # Retention by kind for both origins: answers across compaction, row security, storectl, limits,
-# member replacement, and the purge after store.compact().  HISTORY_SEED varies the workload.
+# member replacement, and the purge after store.compact().  SEED varies the workload.
 
 use strict;
 use warnings;
 
 use KeyObjects;
+use Seed qw(seed);
 use StoreCluster;
 use Storectl qw(succeeds fails);
 use Test::More;
 
-my $seed = $ENV{HISTORY_SEED} // 1;
-note("seed $seed");
-srand($seed);
+seed();
 
 my %options = (steady => 1, conf => "fsync = off\nautovacuum = off");
 my $cluster = StoreCluster->new(%options);

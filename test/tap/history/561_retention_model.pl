@@ -7,12 +7,11 @@ use warnings;
 use Guards qw(sql await disconnect);
 use KeyObjects;
 use List::Util qw(all any shuffle);
+use Seed qw(seed);
 use StoreCluster;
 use Test::More;
 
-my $seed = $ENV{SEED} // 1;
-note("seed $seed");
-srand($seed);
+seed();
 
 my @KINDS = qw(Ant Bee Cat);
 my @ORIGINS = qw(sql /a /b);

@@ -6,7 +6,10 @@ use warnings;
 
 use EtcdCluster qw(b64);
 use PostgreSQL::Test::Utils;
+use Seed qw(seed);
 use Test::More;
+
+seed();
 
 my $cluster = EtcdCluster->new(nodes => 1, steady => 1, conf => "store.log_segment_size = 1MB\n");
 my ($leader) = $cluster->nodes;

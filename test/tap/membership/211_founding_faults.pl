@@ -1,16 +1,16 @@
 # Random start orders, crashes, wipes and partitions never yield two clusters, lose an
 # acknowledged write, or let a wiped node deny an object that is older than the wipe.
-# STORE_SEED and STORE_ROUNDS select other and more schedules.
+# SEED and STORE_ROUNDS select other and more schedules.
 
 use strict;
 use warnings;
 
 use DeclaredCluster;
 use Network;
+use Seed qw(seed);
 use Test::More;
 
-my $seed = $ENV{STORE_SEED} // 1;
-note("seed $seed");
+my $seed = seed();
 
 my $network = Network->new($seed);
 my $cluster = DeclaredCluster->new(network => $network, conf => "store.request_timeout = '2s'\n");

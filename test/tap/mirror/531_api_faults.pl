@@ -5,6 +5,7 @@ use strict;
 use warnings;
 
 use PostgreSQL::Test::Utils;
+use Seed qw(seed);
 use StoreCluster;
 use Storectl qw(capture fails);
 use Test::More;
@@ -14,14 +15,14 @@ my $node = StoreCluster->server('node');
 $node->safe_psql('postgres', 'CREATE EXTENSION store; SELECT store.barrier()');
 local @ENV{qw(PGHOST PGPORT)} = ($node->host, $node->port);
 local $ENV{PYTHONPATH} = "$top/contrib/storectl";
-local $ENV{STORE_SEED} = $ENV{STORE_SEED} // int(rand(1_000_000));
+seed();
 
 for my $group (split ' ', $ENV{STORE_TESTS} // 'Guards Faults')
 {
 	my ($status, undef, $err) =
 	  capture('/usr/bin/python3', '-B', "$top/test/storectl/test_api_mirror.py", '-f', $group);
 	is($status, 0, join ' ', $group, $err =~ /^(?:FAIL|ERROR): (\w+)/mg)
-	  or diag("STORE_SEED=$ENV{STORE_SEED}\n$err");
+	  or diag($err);
 }
 
 fails([qw(mirror --kubeconfig missing)], 2, qr/requires an --origin/, 'no default origin');

@@ -4,15 +4,16 @@ use strict;
 use warnings;
 
 use PostgreSQL::Test::Utils;
+use Seed qw(seed);
 use Storectl qw(capture);
 use Test::More;
 
 my $top = $ENV{TESTDIR};
 local $ENV{PYTHONPATH} = "$top/contrib/storectl";
-local $ENV{STORE_SEED} = $ENV{STORE_SEED} // int(rand(1_000_000));
+seed();
 
 my ($status, undef, $err) = capture('/usr/bin/python3', '-B', "$top/test/storectl/test_kube.py");
 is($status, 0, join ' ', 'test_kube.py', $err =~ /^(?:FAIL|ERROR): (\w+)/mg)
-  or diag("STORE_SEED=$ENV{STORE_SEED}\n$err");
+  or diag($err);
 
 done_testing();

@@ -4,8 +4,10 @@ use strict;
 use warnings;
 
 use MirrorSuite qw(run_suite);
+use Seed qw(seed);
 use Test::More;
 
+seed();
 run_suite('faults.py');
 
 done_testing();

@@ -6,11 +6,10 @@ use warnings;
 
 use EtcdCluster qw(b64);
 use IPC::Run;
+use Seed qw(seed);
 use Test::More;
 
-my $seed = $ENV{SEED} // 1;
-note "seed $seed";
-srand $seed;
+seed();
 
 my $cluster = EtcdCluster->new(steady => 1);
 my ($node) = $cluster->others($cluster->wait_for_leader);

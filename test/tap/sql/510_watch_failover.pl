@@ -1,7 +1,7 @@
 # The example clients leave a member that is cut off, stalled or removed, and print every event
 # exactly once.  store.watch() raises RS503 there, unless reads are local.
 #
-# With WATCH_SECONDS ("make watch-check"), faults are drawn by WATCH_SEED for that long, and each
+# With WATCH_SECONDS ("make watch-check"), faults are drawn by SEED for that long, and each
 # client must be current within 10 s of a fault.
 
 use strict;
@@ -12,15 +12,14 @@ use JSON::PP;
 use List::Util qw(all max shuffle);
 use POSIX      qw(WNOHANG);
 use PostgreSQL::Test::Utils;
+use Seed qw(seed);
 use StoreCluster;
 use Test::More;
 use Time::HiRes qw(time);
 use WireClient;
 
 my $seconds = $ENV{WATCH_SECONDS};
-my $seed = $ENV{WATCH_SEED} || int rand 1_000_000_000;
-note("seed $seed");
-srand $seed;
+seed();
 
 my $cluster = StoreCluster->new(conf => "store.history_retention = '1d'\n");
 my @nodes = $cluster->nodes;

@@ -3,18 +3,19 @@
 use strict;
 use warnings;
 
+use Seed qw(seed);
 use Storectl qw(capture);
 use Test::More;
 
 my $top = $ENV{TESTDIR};
 local $ENV{PYTHONPATH} = "$top/contrib/storectl";
-local $ENV{STORE_SEED} = $ENV{STORE_SEED} // int(rand(1_000_000));
+seed();
 
 for my $group (qw(Examples Limits Properties))
 {
 	my ($status, undef, $err) =
 	  capture('/usr/bin/python3', '-B', "$top/test/storectl/test_parsers.py", $group);
-	is($status, 0, $group) or diag("STORE_SEED=$ENV{STORE_SEED}\n$err");
+	is($status, 0, $group) or diag($err);
 }
 
 done_testing();

@@ -7,6 +7,7 @@ use EtcdCluster qw(b64);
 use EtcdSql;
 use JSON::PP;
 use PostgreSQL::Test::Utils;
+use Seed qw(seed);
 use Test::More;
 
 my $cluster = EtcdCluster->new(steady => 1, conf => "store.log_segment_size = 512kB\n");
@@ -91,10 +92,8 @@ is((StoreCluster::sqlstate($leader, "SET ROLE app; SELECT store.$_('/blue/')"))[
   for qw(set_quota remove_quota);
 
 # Random requests, among which quotas come and go.
-my $seed = $ENV{SEED} // 1;
+seed();
 my @PREFIXES = ('', '/p/', '/p/0', '/p/0/', '/p/0/1', '/p/1/', '/p/2/');
-note("seed $seed");
-srand $seed;
 EtcdSql::install($leader);
 
 sub any_key { return sprintf '/p/%d/%d', rand 3, rand 30 }
