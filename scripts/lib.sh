@@ -109,6 +109,7 @@ missing_packages()
 	[ -e /usr/include/zlib.h ] || say zlib1g-dev
 	command -v curl >/dev/null || say curl
 	command -v pgrep >/dev/null || say procps
+	command -v rsync >/dev/null || say rsync
 	[ -z "${NEEDS_GNUPLOT:-}" ] || command -v gnuplot >/dev/null || say gnuplot-nox
 	if ! find_pg_config >/dev/null; then
 		version=$(apt-cache depends postgresql 2>/dev/null |
@@ -206,9 +207,9 @@ exec_unprivileged()
 	)
 	for name in STORE_MANIFESTS STORE_DEV_DIR KEEP SEEDS SQL_TESTS PROVE_TESTS PROVE_FLAGS \
 		BASELINE PG_TEST_TIMEOUT_DEFAULT PAGER PSQLRC BENCH_COMMIT ROUNDS SLICE CLIENTS DEPTH \
-		ETCD ETCD_LOAD TORTURE_SECONDS TORTURE_SEED TORTURE_RATE TORTURE_FAULTS STORE_UPGRADE_FROM \
-		OBJECTS PARTS CASES WATCH_SECONDS WATCH_SEED WATCH_RATE SEED JOBS LENGTH EPISODES \
-		SETTING SYSTEMS MEMBERS MINUTES QUERY WAL_FILES TEST_TIME_LIMIT CCACHE_DIR \
+		ETCD ETCD_LOAD TORTURE_SECONDS TORTURE_RATE TORTURE_FAULTS STORE_UPGRADE_FROM \
+		OBJECTS PARTS CASES WATCH_SECONDS WATCH_RATE SEED JOBS LENGTH EPISODES \
+		SETTING SYSTEMS MEMBERS MINUTES QUERY WAL_FILES TEST_TIME_LIMIT CCACHE_DIR TAP_JOBS \
 		CI COPT STORE_CACHE NEWEST_PG_CONFIG GOPROXY http_proxy https_proxy no_proxy \
 		KUBE_APISERVER KUBE_CONTROLLER_MANAGER KUBECTL PG_TEST_PORT_DIR STORE_ALL_RELEASES; do
 		if [ -n "${!name:-}" ]; then
@@ -223,13 +224,45 @@ exec_unprivileged()
 	exec env -i "${environment[@]}" "$@"
 }
 
+# Make $WORKSHOP/src equal to the checkout, apart from what git ignores.  Only files
+# whose contents differ get a new time, so make rebuilds just those.  The caller reads the
+# checkout, which may be private, and the owner of the workshop writes.
+copy_to_workshop()
+{
+	local to=$WORKSHOP/src
+	local -a owner=(env "HOME=$WORKSHOP")
+
+	if [ "$(id -u)" -eq 0 ]; then
+		owner+=(setpriv "--reuid=$UNPRIVILEGED" "--regid=$UNPRIVILEGED" --init-groups)
+	fi
+	"${owner[@]}" mkdir -p "$to"
+	owner=(env -C "$to" "${owner[@]}")
+	# To rsync, "env" is the name of a host.
+	rsync -rlp --chmod=u+w --checksum --delete-after --exclude=/.git --filter=':- .gitignore' \
+		--rsh="${owner[*]@Q}" . env:.
+
+	if [ -r "${STORE_MANIFESTS:-}" ]; then
+		"${owner[@]}" tee ../manifests.jsonl <"$STORE_MANIFESTS" >/dev/null
+		STORE_MANIFESTS=$WORKSHOP/manifests.jsonl
+	fi
+
+	# Upgrade tests and scripts/lint read earlier releases from the git history.
+	if [ -n "${NEEDS_HISTORY:-}" ] && [ -e .git ]; then
+		[ -e "$to/.git" ] || "${owner[@]}" git init -q -b main
+		git push -q --force --no-verify --receive-pack="${owner[*]@Q} git \
+			-c receive.denyCurrentBranch=ignore -c receive.shallowUpdate=true receive-pack" \
+			"$to" HEAD:refs/heads/main
+		"${owner[@]}" git read-tree HEAD
+	fi
+}
+
 # Leave the checkout for a workshop in $1 (default: a new temporary folder),
 # and run the same script there, with the arguments that follow.  Returns only
 # in the workshop, with WORKSHOP and PG_CONFIG set.
 enter_workshop()
 {
 	local folder=$1
-	local script manifests
+	local script
 
 	shift
 	if [ -n "${WORKSHOP:-}" ]; then
@@ -245,27 +278,11 @@ enter_workshop()
 		trap "rm -rf '$folder'" EXIT
 	fi
 	WORKSHOP=$folder
-
-	# The unprivileged user may be unable to read the original.
-	manifests=${STORE_MANIFESTS:-}
-	if [ -r "$manifests" ]; then
-		cp "$manifests" "$WORKSHOP/manifests.jsonl"
-		chmod 644 "$WORKSHOP/manifests.jsonl"
-		STORE_MANIFESTS=$WORKSHOP/manifests.jsonl
-	fi
-
-	mkdir -p "$WORKSHOP/src"
-	# Upgrade tests and scripts/lint read earlier releases from the git history.
-	if [ -n "${NEEDS_HISTORY:-}" ] && [ -e .git ]; then
-		git clone -q --no-local --no-checkout . "$WORKSHOP/src" &&
-			git -C "$WORKSHOP/src" read-tree HEAD
-	fi
-	tar -c --exclude=./.git --exclude=./build --exclude=./tmp_check --exclude=./results \
-		--exclude='*.o' --exclude='*.bc' --exclude='*.d' --exclude='*.so' . |
-		tar -x -C "$WORKSHOP/src" --no-same-owner
 	if [ "$(id -u)" -eq 0 ]; then
+		mkdir -p "$WORKSHOP"
 		chown -R "$UNPRIVILEGED:" "$WORKSHOP"
 	fi
+	copy_to_workshop
 	exec_unprivileged "$WORKSHOP/src/$script" "$@"
 }
 

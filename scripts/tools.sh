@@ -24,11 +24,9 @@ KUBERNETES_VERSION=1.34.3
 ETCD_VERSION=3.7.4
 KINE_VERSION=0.17.8
 
-# Unpacked instead of installed, because some would start a service.
-borrow_test_packages()
+checksum()
 {
-	borrow_packages "$WORKSHOP/borrowed" etcd-client libnss-wrapper pgbouncer prometheus \
-		prometheus-postgres-exporter python3-psycopg python3-typing-extensions
+	md5sum | cut -c 1-8
 }
 
 is_cached()
@@ -249,20 +247,52 @@ provide_kubernetes()
 	say "$STORE_CACHE/$name/bin/$1"
 }
 
+# The first package, pg_repack, exists only for the major versions that apt offers.
+unpack_test_packages()
+{
+	apt_offers "$1" || shift
+	borrow_packages "${!#}" "${@:1:$#-1}"
+}
+
+# Provide $WORKSHOP/borrowed.  These packages are unpacked instead of installed, because
+# some would start a service.
+borrow_test_packages()
+{
+	local name
+
+	set -- "postgresql-$(major_version "$PG_CONFIG")-repack" etcd-client libnss-wrapper \
+		pgbouncer prometheus prometheus-postgres-exporter python3-psycopg python3-typing-extensions
+	name=borrowed/$(checksum <<<"$*")
+	cached "$name" unpack_test_packages "$@" && ln -sfn "$STORE_CACHE/$name" "$WORKSHOP/borrowed"
+}
+
 # Before entering the workshop: install what cluster tests use.
 provide_test_tools()
 {
-	ensure_packages ca-certificates git openssl python3-cryptography python3-kubernetes systemd
-	provide_go >/dev/null
-	cached "kubernetes-$KUBERNETES_VERSION" install_kubernetes
-	mkdir -p "$STORE_CACHE/go"
-	[ "$(id -u)" -ne 0 ] || chown "$UNPRIVILEGED:" "$STORE_CACHE/go"
+	local status=0
+	local -a writable=("$STORE_CACHE"/{borrowed,ccache,go,ports,releases,work})
+
+	ensure_packages ca-certificates ccache git locales openssl python3-cryptography \
+		python3-kubernetes python3-venv systemd
+	(umask 022 && mkdir -p "${writable[@]}")
+	[ "$(id -u)" -ne 0 ] || chown "$UNPRIVILEGED:" "${writable[@]}"
+	provide_go >/dev/null || status=1
+	cached "kubernetes-$KUBERNETES_VERSION" install_kubernetes || status=1
+	return $status
 }
 
-# In the workshop: use those tools, and Go's caches of earlier runs.
+# In the workshop: use those tools, and what earlier runs have compiled.
 use_test_tools()
 {
 	PATH=$STORE_CACHE/go-$GO_VERSION/bin:$STORE_CACHE/kubernetes-$KUBERNETES_VERSION/bin:$PATH
 	export GOFLAGS='-modcacherw -buildvcs=false -trimpath'
 	export GOPATH=$STORE_CACHE/go/path GOCACHE=$STORE_CACHE/go/build
+
+	# Workshops differ in their path, which must not count.
+	PATH=/usr/lib/ccache:$PATH
+	export CCACHE_DIR=${CCACHE_DIR:-$STORE_CACHE/ccache}
+	export CCACHE_BASEDIR=$WORKSHOP CCACHE_NOHASHDIR=true CCACHE_DEPEND=true
+
+	export STORE_RELEASES=$STORE_CACHE/releases
+	export PG_TEST_PORT_DIR=${PG_TEST_PORT_DIR:-$STORE_CACHE/ports}
 }
