@@ -26,7 +26,7 @@ from storectl.mirror import api, api_follower, api_kinds, api_reader
 from storectl.mirror.api_target import ApiTarget, Gap
 from storectl.mirror.target import Target
 
-SEED = int(os.environ.get("STORE_SEED", "1"))
+SEED = int(os.environ.get("SEED") or 1)
 ROUNDS = int(os.environ.get("MIRROR_ROUNDS", "12"))
 TIMEOUT = int(os.environ.get("PG_TEST_TIMEOUT_DEFAULT", "180"))
 ANNOTATIONS = (

@@ -22,7 +22,7 @@ from storectl.mirror.api import prefix_of
 from storectl.mirror.api_kinds import is_wanted
 from storectl.mirror.api_reader import checked_response
 
-SEED = int(os.environ.get("STORE_SEED", "1"))
+SEED = int(os.environ.get("SEED") or 1)
 ROUNDS = int(os.environ.get("FUZZ_ROUNDS", "500"))
 TOKEN = "hunter2"
 VERSION = "client.authentication.k8s.io/v1"

@@ -19,7 +19,7 @@ from storectl.manifest.reader import Reader
 from storectl.backup.snapshot_file import SnapshotFile
 from storectl.backup.tenant import records
 
-SEED = int(os.environ.get("STORE_SEED", "1"))
+SEED = int(os.environ.get("SEED") or 1)
 ROUNDS = int(os.environ.get("FUZZ_ROUNDS", "2000"))
 BOM = "\ufeff"
 TOKENS = [
