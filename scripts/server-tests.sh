@@ -49,7 +49,7 @@ stop_test_servers()
 		pid=$(head -n 1 "$file") || continue
 		# The pid in an old file may be that of another process by now.
 		[ "/proc/$pid/cwd" -ef "${file%/*}" ] || continue
-		kill -QUIT "$pid" && kill -CONT "$pid" || continue
+		{ kill -QUIT "$pid" && kill -CONT "$pid"; } || continue
 		wait_until 30 test ! -e "/proc/$pid/cwd" || kill -KILL "$pid" || true
 	done 2>/dev/null < <(find "$CLUSTER" "$WORKSHOP"/{tmp,src/tmp_check} -name postmaster.pid \
 		-print0 2>/dev/null)

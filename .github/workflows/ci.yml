@@ -38,7 +38,7 @@ jobs:
       - name: Check
         run: |
           chown -R root: .    # git refuses a repository of another user
-          scripts/check
+          scripts/check --all
 
   package:
     runs-on: ubuntu-latest
