@@ -5,7 +5,7 @@
  *
  * A holder is anything that keeps PostgreSQL from removing dead rows: a snapshot in
  * this database, a transaction ID in any database, a replication slot, or a standby's
- * feedback.  It is charged with the rows that the apply worker has replaced or deleted
+ * feedback.  It is charged with the rows that the workers have replaced or deleted
  * since it first saw that holder.  The age of an xmin would blame the wrong sessions,
  * because one old transaction ID is the xmin of every new snapshot.  Table growth
  * would count inserts.

@@ -201,6 +201,9 @@ typedef struct SharedProgress
 	/* see deletion_status.h */
 	pg_atomic_uint64 deletion;
 
+	/* size of the rows that deletion workers have deleted; see table_writer_dead_bytes() */
+	pg_atomic_uint64 dead_bytes;
+
 	/*
 	 * Up to where what is registered for kinds (admission.h) may have changed last, 0 if nothing
 	 * ever was; apply worker.  Sessions that know it from before look again.
