@@ -1,26 +1,30 @@
 """The Kubernetes client's parsers and credentials.  Run by 532_kube_client.pl."""
 
+import base64
 import json
 import os
 import random
 import ssl
+import subprocess
 import tempfile
 import unittest
 from argparse import Namespace
 from pathlib import Path
 from unittest.mock import patch
+from urllib.parse import parse_qsl
 
-from fake_apiserver import FakeApiServer
+import yaml
+from fake_apiserver import FakeApiServer, Handler
 
-from storectl.pki import issuing
 from storectl.bundle import Member
 from storectl.errors import CommandError, Exit
-from storectl.kube import streams
+from storectl.kube import credentials, streams
 from storectl.kube.client import ApiError, Client
 from storectl.kube.discovery import Resource
 from storectl.mirror.api import prefix_of
 from storectl.mirror.api_kinds import is_wanted
 from storectl.mirror.api_reader import checked_response
+from storectl.pki import issuing
 
 SEED = int(os.environ.get("SEED") or 1)
 ROUNDS = int(os.environ.get("FUZZ_ROUNDS", "500"))
@@ -107,6 +111,21 @@ class Streams(unittest.TestCase):
                     list(parse([b'{"items": ["', *[b"x" * 100] * 100]))
 
 
+def id_token(expiry):
+    claims = base64.urlsafe_b64encode(json.dumps({"exp": expiry}).encode()).rstrip(b"=")
+    return f"e30.{claims.decode()}.{TOKEN}"
+
+
+class IdentityProvider(Handler):
+    """Issues the token that the API server expects, and records the requests."""
+
+    def do_POST(self):
+        form = dict(parse_qsl(self.rfile.read(int(self.headers["Content-Length"])).decode()))
+        self.server.renewals.append((self.headers["Authorization"], form))
+        self.server.token = id_token(2**40)
+        self.reply(200, {"id_token": self.server.token, "refresh_token": "next"})
+
+
 class Credentials(unittest.TestCase):
     def setUp(self):
         self.directory = Path(self.enterContext(tempfile.TemporaryDirectory()))
@@ -165,13 +184,23 @@ class Credentials(unittest.TestCase):
         self.server.refusals = {"/moved": 307}
         self.assertRaisesRegex(ApiError, "307", client.get, "/moved")
 
-    def test_server_certificate_is_verified(self):
+    def serve_tls(self, verify_mode=ssl.CERT_NONE):
         for name in "own", "other":
             issuing.issue(issuing.Request(self.directory / name, [Member.parse("a=127.0.0.1")]))
         tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         tls.load_cert_chain(*(self.directory / f"own/a/server.{end}" for end in ("crt", "key")))
+        tls.load_verify_locations(self.directory / "own/ca.crt")
+        tls.verify_mode = verify_mode
         self.server = FakeApiServer(tls)
         self.addCleanup(self.server.shutdown)
+
+    def tls_client(self, user):
+        config = self.config(user)
+        config["clusters"][0]["cluster"]["certificate-authority"] = "own/ca.crt"
+        return self.client(config)
+
+    def test_server_certificate_is_verified(self):
+        self.serve_tls()
 
         def get(fields):
             config = self.config({"token": TOKEN})
@@ -183,6 +212,108 @@ class Credentials(unittest.TestCase):
             get({"certificate-authority": "other/ca.crt"})
         with self.assertRaisesRegex(CommandError, "match"):
             get({"tls-server-name": "other.example"})
+        with self.assertRaisesRegex(CommandError, "verify failed"):
+            get({"certificate-authority": None, "insecure-skip-tls-verify": "false"})
+        insecure = {"certificate-authority": None, "insecure-skip-tls-verify": True}
+        self.assertIn("groups", get(insecure))
+        self.assertIn("groups", get({"server": self.server.url.removeprefix("https://")}))
+        with patch.dict(os.environ, SSL_CERT_FILE=str(self.directory / "own/ca.crt")):
+            self.assertIn("groups", get({"certificate-authority": None}))
+            for file in "other/ca.crt", os.devnull:
+                self.assertRaises(CommandError, get, {"certificate-authority": file})
+
+    def test_client_certificate(self):
+        self.serve_tls(ssl.CERT_REQUIRED)
+        files = {"client-certificate": "own/a/client.crt", "client-key": "own/a/client.key"}
+        texts = {key: (self.directory / file).read_text() for key, file in files.items()}
+        inline = {f"{key}-data": base64.b64encode(texts[key].encode()).decode() for key in texts}
+        status = dict(zip(("clientCertificateData", "clientKeyData"), texts.values(), strict=True))
+        (self.directory / "out").write_text(json.dumps({"apiVersion": VERSION, "status": status}))
+        for user in files, inline, self.plugin("cat out"):
+            self.assertIn("groups", self.tls_client(user).get("/apis"))
+        self.assertRaises(CommandError, self.tls_client({}).get, "/apis")
+
+    def test_password(self):
+        client = self.client(self.config({"username": "a", "password": "b"}))
+        self.assertEqual(client.endpoint.authorization, "Basic YTpi")
+
+    def test_proxy(self):
+        config, proxy = self.config({"token": TOKEN}), FakeApiServer()
+        self.addCleanup(proxy.shutdown)
+        proxy.extra["who"] = {"name": "proxy"}
+        config["clusters"][0]["cluster"]["proxy-url"] = proxy.url
+        self.assertEqual(self.client(config).get("/who"), {"name": "proxy"})
+
+    def test_several_files_select_what_kubectl_selects(self):
+        def write(file, current, names):
+            config = {
+                "apiVersion": "v1",
+                "kind": "Config",
+                "current-context": current,
+                "contexts": [{"name": n, "context": {"cluster": n, "user": n}} for n in names],
+                "clusters": [
+                    {"name": n, "cluster": {"server": f"{self.server.url}/{file}/{n}"}}
+                    for n in names
+                ],
+                "users": [{"name": n, "user": {"token": f"{file}-{n}"}} for n in names],
+            }
+            (self.directory / file).write_text(json.dumps(config))
+
+        write("one", "a", "ac")
+        write("two", "b", "abc")
+        write("blank", "", "b")
+        (self.directory / "empty").touch()
+        template = "{.clusters[0].cluster.server} Bearer {.users[0].user.token}"
+        view = ["kubectl", "config", "view", "--minify", "--raw", f"-ojsonpath={template}"]
+        for files, context in (
+            ("one two", ""),
+            ("two one", ""),
+            ("missing empty blank two one", ""),
+            ("one two", "b"),
+            ("one two", "c"),
+        ):
+            paths = ":".join(str(self.directory / file) for file in files.split())
+            with patch.dict(os.environ, KUBECONFIG=paths):
+                expected = subprocess.check_output([*view, f"--context={context}"], text=True)
+            endpoint = credentials.load(paths, context)
+            self.assertEqual(f"{endpoint.server} {endpoint.authorization}", expected)
+        write("twice", "a", "aa")
+        for file, context in ("blank", None), ("one", "b"), ("twice", None):
+            self.assertRaises(CommandError, Client, str(self.directory / file), context)
+
+    def serve_oidc(self, **metadata):
+        """Return the settings of a user whose token has expired."""
+        self.serve_tls()
+        self.server.RequestHandlerClass, self.server.renewals = IdentityProvider, []
+        self.server.extra["openid-configuration"] = {"token_endpoint": self.server.url} | metadata
+        return {
+            "idp-issuer-url": self.server.url,
+            "idp-certificate-authority": "own/ca.crt",
+            "client-id": "a",
+            "client-secret": "b",
+            "id-token": id_token(1),
+            "refresh-token": TOKEN,
+        }
+
+    def oidc_client(self, settings):
+        return self.tls_client({"auth-provider": {"name": "oidc", "config": settings}})
+
+    def test_oidc_token_is_renewed_once_and_saved(self):
+        settings = self.serve_oidc()
+        client = self.oidc_client(settings)
+        client.reload(older_than=float("inf"))
+        self.assertIn("groups", client.get("/apis"))
+        form = {"grant_type": "refresh_token", "refresh_token": TOKEN, "client_id": "a"}
+        self.assertEqual(self.server.renewals, [("Basic YTpi", form)])
+        (saved,) = yaml.safe_load((self.directory / "config").read_text())["users"]
+        renewed = {"id-token": self.server.token, "refresh-token": "next"}
+        self.assertEqual(saved["user"]["auth-provider"]["config"], settings | renewed)
+
+    def test_refresh_token_needs_verified_tls(self):
+        settings = self.serve_oidc(token_endpoint=self.server.url)
+        self.assertRaisesRegex(CommandError, "does not use https", self.oidc_client, settings)
+        del settings["idp-certificate-authority"]
+        self.assertRaisesRegex(CommandError, "verify failed", self.oidc_client, settings)
 
     def test_plugin_runs_only_for_a_new_token(self):
         status = {"token": "%s", "expirationTimestamp": "2001-01-01T00:00:00Z"}
@@ -192,25 +323,26 @@ class Credentials(unittest.TestCase):
         self.assertEqual((self.directory / "runs").read_text(), "\n" * 3)
 
     def test_failed_plugin_is_not_anonymous(self):
-        for script, pattern in ("echo log in >&2; exit 1", "log in"), (f"echo {TOKEN}", "decode"):
+        for script, pattern in (
+            ("echo log in >&2; exit 1", "log in"),
+            (f"echo {TOKEN}", "decode"),
+            (f"echo '{json.dumps({'apiVersion': VERSION, 'status': {}})}'", "neither"),
+        ):
             with self.assertRaisesRegex(CommandError, pattern) as caught:
                 self.client(self.config(self.plugin(script)))
             self.assertNotIn(TOKEN, str(caught.exception))
 
     def test_in_cluster(self):
-        from kubernetes.config import incluster_config as library
-
+        self.enterContext(patch.object(credentials, "SERVICE_ACCOUNT", self.directory))
         with patch.dict(os.environ, clear=True), self.assertRaisesRegex(CommandError, "not set"):
             Client("in-cluster", None)
-        address = {"KUBERNETES_SERVICE_HOST": "127.0.0.1", "KUBERNETES_SERVICE_PORT": "1"}
+        self.serve_tls()
+        self.rotate(TOKEN)
+        (self.directory / "ca.crt").symlink_to("own/ca.crt")
+        port = str(self.server.server_port)
+        address = {"KUBERNETES_SERVICE_HOST": "127.0.0.1", "KUBERNETES_SERVICE_PORT": port}
         self.enterContext(patch.dict(os.environ, address))
-        for name in "SERVICE_TOKEN_FILENAME", "SERVICE_CERT_FILENAME":
-            self.enterContext(patch.object(library, name, str(self.directory / "token")))
-        client = Client("in-cluster", None)
-        self.assertEqual(client.server, "https://127.0.0.1:1")
-        self.rotate("rotated")
-        client.reload(older_than=float("inf"))
-        self.assertEqual(client.configuration.api_key["authorization"].split()[1], "rotated")
+        self.check_rotation(Client("in-cluster", None))
 
     def test_errors_do_not_quote_the_token(self):
         config = self.config({"token": TOKEN})
@@ -222,7 +354,10 @@ class Credentials(unittest.TestCase):
             self.config({"token": f"{TOKEN}\nx"}),
             self.config({"token": f"{TOKEN}€"}),
             self.config({"token": TOKEN, "as": "admin"}),
-            self.config({"tokenFile": "missing"}),
+            self.config({"tokenFile": TOKEN}),
+            self.config({"client-certificate": "token", "client-key-data": TOKEN}),
+            self.config({"client-certificate": "token"}),
+            self.config({"auth-provider": {"name": "gcp", "config": {"access-token": TOKEN}}}),
             f"users: [{{token: {TOKEN}]".encode(),
             f"token {TOKEN}".encode(),
             b"\xff" + TOKEN.encode(),

@@ -1,11 +1,10 @@
-"""Requests to an API server, as plain JSON: the library's models would drop unknown fields."""
+"""Requests to an API server, as plain JSON, so that unknown fields are kept."""
 
 import json
+import logging
 import re
-import socket
 import threading
 import time
-import warnings
 from collections.abc import Mapping
 from typing import Any
 from urllib.parse import urlencode
@@ -15,6 +14,8 @@ from storectl.errors import CommandError, Exit
 from storectl.kube import credentials
 from storectl.output import warn
 
+log = logging.getLogger(__name__)
+
 Object = dict[str, Any]
 Query = Mapping[str, str | int]
 
@@ -23,14 +24,6 @@ READ_SECONDS = 70  # the API server ends requests after 60 s
 # Credentials are read again this often, and after a 401: their files and plugins rotate them.
 RELOAD_SECONDS = 300
 THROTTLED_ATTEMPTS = 8
-CONNECTIONS = 8  # kept open between requests; more are opened as needed
-# An idle watch must notice within 15 s that its peer is gone.
-TCP_OPTIONS = {"TCP_NODELAY": 1, "TCP_KEEPIDLE": 5, "TCP_KEEPINTVL": 3, "TCP_KEEPCNT": 3}
-SOCKET_OPTIONS = [(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)] + [
-    (socket.IPPROTO_TCP, getattr(socket, name), value)
-    for name, value in TCP_OPTIONS.items()
-    if hasattr(socket, name)
-]
 
 
 class ApiError(CommandError):
@@ -56,23 +49,13 @@ class Client:
         self.kubeconfig, self.context = kubeconfig, context
         self.lock = threading.Lock()
         self.load()
-        if not self.configuration.verify_ssl:
+        if not self.endpoint.is_verified:
             warn(f"{kubeconfig}: the API server's certificate is not verified")
 
     def load(self) -> None:
-        self.configuration = credentials.load(self.kubeconfig, self.context)
-        self.server: str = self.configuration.host
+        self.endpoint = credentials.load(self.kubeconfig, self.context)
+        self.server = self.endpoint.server
         self.loaded_at = time.monotonic()
-
-        from kubernetes.client.rest import RESTClientObject
-        from urllib3.exceptions import InsecureRequestWarning
-
-        warnings.simplefilter("ignore", InsecureRequestWarning)  # __init__() warns once
-        pool = RESTClientObject(self.configuration, maxsize=CONNECTIONS).pool_manager
-        pool.connection_pool_kw["socket_options"] = SOCKET_OPTIONS
-        if name := self.configuration.tls_server_name:
-            pool.connection_pool_kw["server_hostname"] = name
-        self.pool = pool
 
     def reload(self, older_than: float) -> None:
         with self.lock:
@@ -80,19 +63,21 @@ class Client:
                 self.load()
 
     def unavailable(self, error: Exception) -> CommandError:
-        reason = re.sub(r"<urllib3\.[^>]*>[:,] ", "", str(error))
+        reason = re.sub(r"(<urllib3\.[^>]*>|HTTPS?Connection\([^)]*\))[:,] ", "", str(error))
         return CommandError(f"{self.server}: {reason}", code=Exit.UNAVAILABLE)
 
     def send(self, method: str, target: str, headers: dict[str, str], **options: object) -> Any:
         from urllib3.exceptions import HTTPError
 
         with self.lock:
-            token = self.configuration.get_api_key_with_prefix("authorization")
-        headers = headers | ({"Authorization": token.strip()} if token else {})
+            endpoint = self.endpoint
+        if endpoint.authorization:
+            headers = headers | {"Authorization": endpoint.authorization}
+        log.debug("%s %s%s", method, endpoint.server, target)
         try:
-            return self.pool.urlopen(
+            return endpoint.pool.urlopen(
                 method,
-                self.server + target,
+                endpoint.server + target,
                 headers=headers,
                 retries=False,
                 redirect=False,
@@ -140,6 +125,7 @@ class Client:
         self.reload(began - RELOAD_SECONDS)
         for attempt in range(THROTTLED_ATTEMPTS):
             response = self.send(method, target, headers, **options)
+            log.debug("%s %s: status %s", method, path, response.status)
             if 200 <= response.status < 300:
                 return response
             error = ApiError(response.status, self.read(response))

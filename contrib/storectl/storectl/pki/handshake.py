@@ -42,10 +42,14 @@ class Identity:
             context.load_cert_chain(certificate, key, password="")
 
 
-def client_context(trust: bytes, identity: Identity | None) -> ssl.SSLContext:
+def client_context(trust: bytes | None, identity: Identity | None) -> ssl.SSLContext:
+    """With None, trust the CAs of the system."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    with private_file(trust) as path:
-        context.load_verify_locations(path)
+    if trust is None:
+        context.load_default_certs()
+    else:
+        with private_file(trust) as path:
+            context.load_verify_locations(path)
     if identity:
         identity.load_into(context)
     return context

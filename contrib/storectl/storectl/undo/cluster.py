@@ -7,8 +7,9 @@ from typing import TypeVar
 
 from storectl.database import Session
 from storectl.errors import CommandError
-from storectl.kube.client import CONNECTIONS, ApiError, Client, Object
+from storectl.kube.client import ApiError, Client, Object
 from storectl.kube.discovery import Resource, served
+from storectl.kube.transport import CONNECTIONS
 from storectl.output import printable, warn
 from storectl.undo import manifests
 from storectl.undo.states import dig, entries
