@@ -14,6 +14,8 @@ def add_common(parser: ArgumentParser, *, connects: bool = True) -> None:
     """Add the options that are accepted both before and after the name of a command."""
     group = parser.add_argument_group("common options", argument_default=SUPPRESS)
     group.add_argument("--json", action="store_true", help="print the result as JSON")
+    text = "log connections, requests, programs and tracebacks on standard error"
+    group.add_argument("--verbose", action="store_true", help=text)
     if connects:
         group.add_argument(
             "--dsn", help="libpq connection string (default: PGHOST and related variables)"

@@ -3,19 +3,29 @@
 import importlib
 import io
 import json
+import logging
 import os
 import pkgutil
 import sys
-from argparse import ArgumentParser, Namespace, RawDescriptionHelpFormatter
+from argparse import (
+    REMAINDER,
+    SUPPRESS,
+    ArgumentError,
+    ArgumentParser,
+    Namespace,
+    RawDescriptionHelpFormatter,
+)
 from pathlib import Path
 
 import psycopg2
 from psycopg2.errorcodes import INSUFFICIENT_PRIVILEGE
 
-from storectl import VERSION, arguments, commands
+from storectl import VERSION, arguments, commands, verbose
 from storectl.database import describe, is_unavailable
 from storectl.errors import CommandError, Exit
 from storectl.output import printable, progress
+
+log = logging.getLogger(__name__)
 
 EPILOG = """exit status:
   0  success
@@ -27,16 +37,35 @@ EPILOG = """exit status:
 GRANT_HINT = 'Use another role, or have a superuser give this one access with "storectl grant".'
 
 
-def build_parser(first_argument: str) -> ArgumentParser:
+def add_global_options(parser: ArgumentParser) -> None:
+    version = f"storectl {VERSION}"
+    parser.add_argument("--version", action="version", version=version)
+    # Abbreviations that --verbose would make ambiguous.
+    parser.add_argument("--v", "--ve", "--ver", action="version", version=version, help=SUPPRESS)
+    arguments.add_common(parser)
+
+
+def find_command(words: list[str]) -> str:
+    """Return the word after the global options, or "" if --help or a mistake precedes it."""
+    parser = ArgumentParser("storectl", add_help=False, exit_on_error=False)
+    add_global_options(parser)
+    parser.add_argument("rest", nargs=REMAINDER)
+    try:
+        options, unknown = parser.parse_known_args(words)
+    except ArgumentError:
+        return ""
+    return "" if unknown else "".join(options.rest[:1])
+
+
+def build_parser(command: str) -> ArgumentParser:
     parser = ArgumentParser(
         "storectl", description=__doc__, epilog=EPILOG, formatter_class=RawDescriptionHelpFormatter
     )
-    parser.add_argument("--version", action="version", version=f"storectl {VERSION}")
-    arguments.add_common(parser)
+    add_global_options(parser)
     subparsers = parser.add_subparsers(title="commands", metavar="COMMAND", required=True)
     names = [module.name for module in pkgutil.iter_modules(commands.__path__)]
     # Imports dominate the run time of most commands, so skip those of the others.
-    for name in [first_argument] if first_argument in names else names:
+    for name in [command] if command in names else names:
         module = importlib.import_module(f"{commands.__name__}.{name}")
         text = module.__doc__ or name
         module.configure(
@@ -51,6 +80,7 @@ def build_parser(first_argument: str) -> ArgumentParser:
 
 
 def fail(options: Namespace, message: str, hint: str | None, code: Exit) -> Exit:
+    log.debug("the command failed", exc_info=True)
     if options.json:
         progress(json.dumps({"error": message, "hint": hint}))
     else:
@@ -65,14 +95,16 @@ def main() -> int:
     if isinstance(sys.stdout, io.TextIOWrapper):
         sys.stdout.reconfigure(encoding="utf-8", errors="backslashreplace", line_buffering=True)
     certs = os.environ.get("STORECTL_CERTS")
-    options = Namespace(json=False, dsn="", certs=Path(certs) if certs else None)
-    parser = build_parser("".join(sys.argv[1:2]))
+    options = Namespace(json=False, verbose=False, dsn="", certs=Path(certs) if certs else None)
+    parser = build_parser(find_command(sys.argv[1:]))
     _, rest = parser.parse_known_args(namespace=options)
     # As in kubectl, options may stand between the words of a command: "get pod -n shop web".
     if hasattr(options, "words") and not any(word.startswith("-") for word in rest):
         options.words += rest
     elif rest:
         parser.error(printable(f"unrecognized arguments: {' '.join(rest)}"))
+    if options.verbose:
+        verbose.enable()
     try:
         return int(options.run(options))
     except CommandError as error:
@@ -88,4 +120,5 @@ def main() -> int:
     except (OSError, UnicodeError) as error:
         return fail(options, describe(error), None, Exit.FAILED)
     except KeyboardInterrupt:
+        log.debug("the command was interrupted", exc_info=True)
         return Exit.INTERRUPTED

@@ -1,5 +1,6 @@
 """A gRPC client for etcd, kine and store."""
 
+import logging
 import os
 import ssl
 from collections.abc import Iterator, Sequence
@@ -11,6 +12,8 @@ import grpc
 from storectl.errors import CommandError, Exit
 from storectl.etcd.messages import Message, classes_of, prefix_end, put
 from storectl.output import printable, warn
+
+log = logging.getLogger(__name__)
 
 PAGE_BYTES = 4_000_000
 MAX_RESPONSE_BYTES = 32_000_000
@@ -132,6 +135,7 @@ class Etcd:
             self.metadata["token"] = response.token
 
     def invoke(self, kind: Any, method: str, request: object, timeout: float | None) -> Any:
+        log.debug("%s at %s", method, self.url)
         sent, received = classes_of(method)
         stub = kind(f"/etcdserverpb.{method}", sent.SerializeToString, received.FromString)
         return stub(request, timeout=timeout, metadata=tuple(self.metadata.items()))

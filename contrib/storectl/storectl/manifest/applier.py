@@ -1,6 +1,6 @@
 """Applies manifests, or computes what that would change."""
 
-from argparse import ArgumentParser, Namespace
+from argparse import SUPPRESS, ArgumentParser, Namespace
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Any
@@ -33,6 +33,8 @@ def add_options(parser: ArgumentParser) -> None:
     add("--force-conflicts", action="store_true", help="with --server-side, change them anyway")
     text = "refuse unknown fields and wrong types (default: strings, unless the server is strict)"
     add("--validate", nargs="?", choices=LEVELS, const="strict", help=text)
+    # An abbreviation that --verbose would make ambiguous.
+    add("--v", dest="validate", nargs="?", choices=LEVELS, const="strict", help=SUPPRESS)
 
 
 def configure_session(session: Session, options: Namespace) -> str:
