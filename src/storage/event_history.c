@@ -179,7 +179,6 @@ history_add(HistoryKind kind, Datum *values, bool *isnull)
 		if (is_full(history, time) && !(is_pinned && kind == HISTORY_OF_KEYS))
 			(void) segment_ring_move_on(&history->ring);
 		history->writer = table_writer_open(current_segment(history)->table, RowExclusiveLock);
-		table_writer_appends(history->writer);
 		MemoryContextSwitchTo(caller);
 	}
 	segment = current_segment(history);

@@ -266,8 +266,6 @@ receive_rows(const StateSource *source, StatePart part, uint64 floor)
 	uint64		n_rows = 0;
 	uint64		digest = 0;
 
-	if (writer != NULL)
-		table_writer_appends(writer);
 	while (next_row(parser, target, row_context, values, isnull))
 	{
 		MemoryContext caller = MemoryContextSwitchTo(row_context);

@@ -26,6 +26,9 @@
  * No BulkInsertState: its ring of buffers is there to keep bulk loads from
  * flooding the buffer pool, but what we write is read again at once.
  *
+ * Only the access method adds and initializes pages.  Another process may insert
+ * into a page as soon as the file has it, without taking the extension lock.
+ *
  * Copyright (c) 2026, store contributors
  *
  *-------------------------------------------------------------------------
@@ -50,8 +53,6 @@
 #include "executor/spi.h"
 #include "storage/table_shape.h"
 #include "storage/bufmgr.h"
-#include "storage/freespace.h"
-#include "storage/lmgr.h"
 #include "storage/row_lookup.h"
 #include "storage/smgr.h"
 #include "storage/user_index.h"
@@ -65,10 +66,6 @@
 #define MAX_GATHERED_ROWS	1000
 #define MAX_GATHERED_BYTES	65535
 
-/* Pages added at once to a table that only grows, and how much of it that may be. */
-#define RESERVED_PAGES		32
-#define RESERVED_PART		16
-
 struct TableWriter
 {
 	Relation	rel;
@@ -81,7 +78,6 @@ struct TableWriter
 	int			n_slots;
 	int			n_rows;
 	Size		n_bytes;
-	bool		appends;		/* only inserts into this table */
 
 	TupleTableSlot *changed;	/* for update; NULL until needed */
 
@@ -367,60 +363,8 @@ table_writer_insert(TableWriter *writer, Datum *values, bool *isnull)
 		table_writer_flush(writer);
 }
 
-void
-table_writer_appends(TableWriter *writer)
-{
-	writer->appends = true;
-}
-
 /*
- * Before version 16, PostgreSQL adds a page to a table by writing zeros to its
- * file, one page at a time, and once more when it is evicted: a fifth of the
- * work of inserting events.  So where the rows gathered would need a new page,
- * we add many, as an index of hashes does: only the last one is written, and
- * what is before it is a hole in the file until it is.  The pages are made in
- * the buffers, and the free space map leads there.
- */
-static void
-reserve_pages(TableWriter *writer)
-{
-#if PG_VERSION_NUM < 160000
-	Relation	rel = writer->rel;
-	BlockNumber target = RelationGetTargetBlock(rel);
-	BlockNumber n_blocks;
-	BlockNumber n_more;
-	PGAlignedBlock zeros;
-
-	if (!writer->appends || rel->rd_tableam != GetHeapamTableAmRoutine() ||
-		target == InvalidBlockNumber)
-		return;
-	n_blocks = RelationGetNumberOfBlocks(rel);
-	n_more = Min(RESERVED_PAGES, n_blocks / RESERVED_PART);
-	if (n_more == 0 || target + 1 + writer->n_bytes / BLCKSZ < n_blocks)
-		return;
-
-	LockRelationForExtension(rel, ExclusiveLock);
-	n_blocks = RelationGetNumberOfBlocks(rel);
-	memset(zeros.data, 0, BLCKSZ);
-	smgrextend(RelationGetSmgr(rel), MAIN_FORKNUM, n_blocks + n_more - 1, zeros.data, false);
-	UnlockRelationForExtension(rel, ExclusiveLock);
-
-	for (BlockNumber block = n_blocks; block < n_blocks + n_more; block++)
-	{
-		Buffer		buffer = ReadBufferExtended(rel, MAIN_FORKNUM, block, RBM_ZERO_AND_LOCK,
-												NULL);
-
-		PageInit(BufferGetPage(buffer), BLCKSZ, 0);
-		MarkBufferDirty(buffer);
-		UnlockReleaseBuffer(buffer);
-		RecordPageWithFreeSpace(rel, block, BLCKSZ - SizeOfPageHeaderData);
-	}
-	FreeSpaceMapVacuumRange(rel, n_blocks, n_blocks + n_more);
-#endif
-}
-
-/*
- * backend_flush_after does not cover the zeros with which other tables are extended.  After a
+ * backend_flush_after does not cover the zeros with which tables are extended.  After a
  * bulk load the kernel would write them all at once, and commits would wait for that.
  */
 static void
@@ -428,7 +372,7 @@ write_back_new_pages(TableWriter *writer)
 {
 	BlockNumber step = (BlockNumber) backend_flush_after;
 
-	if (writer->appends || step == 0 || writer->rel->rd_tableam != GetHeapamTableAmRoutine())
+	if (step == 0 || writer->rel->rd_tableam != GetHeapamTableAmRoutine())
 		return;
 	for (int i = 0; i < writer->n_rows; i++)
 	{
@@ -451,7 +395,6 @@ table_writer_flush(TableWriter *writer)
 
 	/* The table access method may leave things in the current context. */
 	oldcontext = MemoryContextSwitchTo(GetPerTupleMemoryContext(estate));
-	reserve_pages(writer);
 	table_multi_insert(writer->rel, writer->slots, writer->n_rows,
 					   GetCurrentCommandId(true), 0, NULL);
 	write_back_new_pages(writer);

@@ -17,8 +17,8 @@
  * caller calls CommandCounterIncrement() (after table_writer_flush(), if the
  * first of them was an insert).
  *
- * Not for tables that others write: a row found may have changed a moment
- * later, and then changing it is an error.
+ * Several processes may write one table, but not the same rows: a row found is
+ * not locked, and changing it after another process has done so is an error.
  *
  *-------------------------------------------------------------------------
  */
@@ -78,9 +78,6 @@ extern void table_reindex(Oid table);
  */
 extern TableWriter *table_writer_open(Oid table, LOCKMODE lockmode);
 extern void table_writer_close(TableWriter *writer);
-
-/* Expect the table to grow, in leaps: nothing is ever updated in it. */
-extern void table_writer_appends(TableWriter *writer);
 
 /* Insert a row, one value per column; it is copied. */
 extern void table_writer_insert(TableWriter *writer, Datum *values, bool *isnull);
