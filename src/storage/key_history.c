@@ -16,8 +16,7 @@
 #include "lib/qunique.h"
 #include "miscadmin.h"
 #include "storage/event_history.h"
-#include "storage/key_range.h"
-#include "storage/key_store.h"
+#include "storage/key_columns.h"
 #include "storage/segment_ring.h"
 #include "storage/state_machine.h"
 #include "storage/table_writer.h"
@@ -242,7 +241,10 @@ collect_revisions(KeyHistory *history, int64 *revisions)
 static int
 compare_revisions(const void *a, const void *b)
 {
-	return compare_numbers(*(const int64 *) a, *(const int64 *) b);
+	int64		left = *(const int64 *) a;
+	int64		right = *(const int64 *) b;
+
+	return left < right ? -1 : left > right;
 }
 
 int

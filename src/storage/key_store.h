@@ -19,6 +19,7 @@
 #include "common/store.h"
 #include "protocol/command.h"
 #include "protocol/etcd_response.h"
+#include "storage/key_columns.h"
 #include "utils/snapshot.h"
 #include "utils/timestamp.h"
 #include "utils/uuid.h"
@@ -160,30 +161,6 @@ extern KeyValue key_store_peek(KeyStore *store, Bytes key);
 
 /* Remove both limits for the rest of an entry that was found to be within them. */
 extern void key_store_lift_limits(KeyStore *store);
-
-/* Columns of store.keys, counted from 0. */
-enum
-{
-	KEYS_KEY,
-	KEYS_VALUE,
-	KEYS_CREATE_REVISION,
-	KEYS_MOD_REVISION,
-	KEYS_VERSION,
-	KEYS_LEASE,
-
-	/* which object of an API server it is, as the key and the value say; else null */
-	KEYS_ORIGIN,
-	KEYS_API_GROUP,
-	KEYS_KIND_VERSION,
-	KEYS_KIND,
-	KEYS_NAMESPACE,
-	KEYS_NAME,
-	KEYS_UID,
-	KEYS_GENERATION,
-	KEYS_LABELS,
-	KEYS_COLUMNS
-};
-#define KEYS_STORED		KEYS_ORIGIN /* so many are no consequence of others */
 
 /*
  * Let all processes know if no key is an object of an API server; the apply worker, at

@@ -17,7 +17,7 @@
 #include "catalog/pg_type.h"
 #include "common/compat.h"
 #include "common/release.h"
-#include "storage/key_store.h"
+#include "storage/key_columns.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 
