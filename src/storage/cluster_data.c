@@ -16,7 +16,7 @@
 #include "common/release.h"
 #include "executor/spi.h"
 #include "resource/hash.h"
-#include "storage/state_machine.h"
+#include "storage/state_digest.h"
 #include "storage/table_writer.h"
 #include "utils/builtins.h"
 
@@ -128,11 +128,11 @@ write_record(const char *section, Bytes name, const Bytes *value)
 	{
 		slot_getallattrs(slot);
 		if (is_digested)
-			state_machine_digest_change(cluster_data_row_digest(slot->tts_values, isnull), 0);
+			state_digest_change(cluster_data_row_digest(slot->tts_values, isnull), 0);
 		table_writer_settle(slot);
 	}
 	if (value != NULL && is_digested)
-		state_machine_digest_change(0, cluster_data_row_digest(values, isnull));
+		state_digest_change(0, cluster_data_row_digest(values, isnull));
 
 	if (existed && value != NULL)
 		(void) table_writer_update(writer, &slot->tts_tid, values, isnull);

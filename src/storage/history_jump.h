@@ -18,8 +18,8 @@
 #ifndef STORE_HISTORY_JUMP_H
 #define STORE_HISTORY_JUMP_H
 
+#include "storage/applied_position.h"
 #include "storage/retention.h"
-#include "storage/state_machine.h"
 
 /* The history that a new cluster inherits. */
 typedef struct KeptHistory

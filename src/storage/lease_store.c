@@ -20,7 +20,7 @@
 #include "ipc/lease_clock.h"
 #include "resource/hash.h"
 #include "storage/cluster_data.h"
-#include "storage/state_machine.h"
+#include "storage/state_digest.h"
 #include "storage/table_writer.h"
 #include "utils/hsearch.h"
 #include "utils/lsyscache.h"
@@ -118,8 +118,7 @@ lease_store_begin_digest(void)
 	if (is_digested())
 		return;
 	cluster_data_put(DIGEST_SECTION, DIGEST_RECORD, bytes_from_string(""));
-	state_machine_digest_change(0, state_machine_table_digest("leases", SnapshotSelf,
-															  lease_store_row_digest));
+	state_digest_change(0, state_digest_of_table("leases", SnapshotSelf, lease_store_row_digest));
 }
 
 static uint32
@@ -212,7 +211,7 @@ insert_row(Datum *values)
 	if (n_all_leases >= 0)
 		n_all_leases++;
 	if (is_digested())
-		state_machine_digest_change(0, lease_store_row_digest(values, isnull));
+		state_digest_change(0, lease_store_row_digest(values, isnull));
 	lease_clock_start(DatumGetInt64(values[LEASES_ID]), DatumGetInt64(values[LEASES_TTL]));
 	table_writer_insert(writer, values, isnull);
 	table_writer_close(writer);
@@ -239,7 +238,7 @@ delete_row(int64 id, Datum *values)
 	if (n_all_leases > 0)
 		n_all_leases--;
 	if (is_digested())
-		state_machine_digest_change(lease_store_row_digest(values, isnull), 0);
+		state_digest_change(lease_store_row_digest(values, isnull), 0);
 	table_writer_settle(slot);
 	table_writer_delete(writer, &slot->tts_tid);
 	table_writer_close(writer);

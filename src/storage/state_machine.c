@@ -20,7 +20,6 @@
 #include "access/htup_details.h"
 #include "access/xact.h"
 #include "common/compat.h"
-#include "miscadmin.h"
 #include "resource/hash.h"
 #include "executor/spi.h"
 #include "storage/auth_store.h"
@@ -39,6 +38,7 @@
 #include "storage/lmgr.h"
 #include "storage/retention.h"
 #include "storage/segment_ring.h"
+#include "storage/state_digest.h"
 #include "storage/suspects.h"
 #include "storage/table_writer.h"
 #include "resource/transaction.h"
@@ -82,64 +82,21 @@ static struct
 static int	marks_table = -1;	/* 0 or 1; -1: not known yet */
 static int	n_marks;
 static uint64 floor_index;		/* of the history */
-static uint64 chain;			/* over all that was applied */
-static uint64 digest;			/* of all resources and keys */
 static uint64 key_revision;
 static uint64 key_floor;
 
 static TimestampTz first_expiry = DT_NOEND;
-
-static const char *const marks_tables[2] = {"raft_applied_0", "raft_applied_1"};
 
 /* ------------------------------------------------------------------------
  * The applied position
  * ------------------------------------------------------------------------
  */
 
-/* Return the newest row of a table of positions that the snapshot sees. */
-static bool
-newest_mark(const char *name, Snapshot snapshot, AppliedPosition *position)
-{
-	TableReader reader;
-	const Datum *values;
-	bool		found;
-
-	table_reader_open_at(&reader, table_oid(name), snapshot, 0);
-	found = table_reader_next(&reader, BackwardScanDirection);
-	values = reader.slot->tts_values;
-	if (found)
-		*position = (AppliedPosition)
-	{
-		DatumGetInt64(values[0]), DatumGetInt64(values[1]), DatumGetInt64(values[2]),
-			DatumGetInt64(values[3]), DatumGetInt64(values[4]), DatumGetInt64(values[5])
-	};
-	table_reader_close(&reader);
-	return found;
-}
-
-/* Read where the tables are, which is no secret to those who may read them. */
-AppliedPosition
-state_machine_position(Snapshot snapshot)
-{
-	AppliedPosition newest = {0};
-
-	for (int i = 0; i < lengthof(marks_tables); i++)
-	{
-		AppliedPosition position;
-
-		if (newest_mark(marks_tables[i], snapshot, &position) &&
-			position.index > newest.index)
-			newest = position;
-	}
-	return newest;
-}
-
 static void
 begin_with(const AppliedPosition *position)
 {
 	floor_index = position->floor;
-	chain = position->chain;
-	digest = position->digest;
+	state_digest_start(position->chain, position->digest);
 	key_revision = position->key_revision;
 	key_floor = position->key_floor;
 }
@@ -269,8 +226,8 @@ mark_applied(uint64 index)
 	Datum		values[] = {
 		Int64GetDatum((int64) index),
 		Int64GetDatum((int64) floor_index),
-		Int64GetDatum((int64) chain),
-		Int64GetDatum((int64) digest),
+		Int64GetDatum((int64) state_digest_chain()),
+		Int64GetDatum((int64) state_digest_sum()),
 		Int64GetDatum((int64) key_revision),
 		Int64GetDatum((int64) key_floor)
 	};
@@ -316,7 +273,8 @@ forget_marks(void)
 		table_truncate(marks_tables[i]);
 	marks_table = 0;
 	n_marks = 0;
-	floor_index = chain = digest = key_revision = key_floor = 0;
+	floor_index = key_revision = key_floor = 0;
+	state_digest_start(0, 0);
 }
 
 void
@@ -337,41 +295,22 @@ state_machine_clear(void)
 }
 
 uint64
-state_machine_table_digest(const char *name, Snapshot snapshot, RowDigest row_digest)
-{
-	TableReader reader;
-	uint64		sum = 0;
-
-	table_reader_open(&reader, table_oid(name), snapshot);
-	while (table_reader_next(&reader, ForwardScanDirection))
-	{
-		MemoryContext caller = MemoryContextSwitchTo(reader.row_context);
-
-		CHECK_FOR_INTERRUPTS();
-		sum += row_digest(reader.slot->tts_values, reader.slot->tts_isnull);
-		MemoryContextSwitchTo(caller);
-	}
-	table_reader_close(&reader);
-	return sum;
-}
-
-uint64
 state_machine_auxiliary_digest(Snapshot snapshot)
 {
 	uint64		sum = 0;
 
 	if (cluster_data_exists())
-		sum += state_machine_table_digest("cluster_data", snapshot, cluster_data_row_digest);
+		sum += state_digest_of_table("cluster_data", snapshot, cluster_data_row_digest);
 	if (lease_store_is_digested(snapshot))
-		sum += state_machine_table_digest("leases", snapshot, lease_store_row_digest);
+		sum += state_digest_of_table("leases", snapshot, lease_store_row_digest);
 	return sum;
 }
 
 uint64
 state_machine_tables_digest(Snapshot snapshot)
 {
-	return state_machine_table_digest("resources", snapshot, state_machine_row_digest) +
-		state_machine_table_digest("keys", snapshot, key_store_row_digest) +
+	return state_digest_of_table("resources", snapshot, state_machine_row_digest) +
+		state_digest_of_table("keys", snapshot, key_store_row_digest) +
 		state_machine_auxiliary_digest(snapshot);
 }
 
@@ -409,25 +348,16 @@ state_machine_begin_entry(const LogEntry *entry)
 {
 	uint64		words[] = {entry->index, entry->term, entry->kind};
 
-	chain = digest_bytes(chain, words, sizeof(words));
-	chain = digest_bytes(chain, entry->data, entry->length);
+	state_digest_link(words, sizeof(words));
+	state_digest_link(entry->data, entry->length);
 }
 
 void
 state_machine_end_entry(const LogEntry *entry)
 {
-	AppliedDigest	link = {entry->index, chain, digest};
+	AppliedDigest	link = {entry->index, state_digest_chain(), state_digest_sum()};
 
 	applied_digests_publish(&link);
-}
-
-void
-state_machine_digest_change(uint64 before, uint64 after)
-{
-	uint64		words[] = {before, after};
-
-	chain = digest_bytes(chain, words, sizeof(words));
-	digest += after - before;
 }
 
 /* Digest an outcome.  The words of a refusal are not part of the rules, its code is. */
@@ -441,7 +371,7 @@ applied_digests_outcome(const Outcome *outcome)
 		floor_index
 	};
 
-	chain = digest_bytes(chain, words, sizeof(words));
+	state_digest_link(words, sizeof(words));
 }
 
 /* Digest a change, with what was there as it was found: here it shows if that was damaged. */
@@ -453,11 +383,8 @@ applied_digests_change(const StoredObject *before, const Outcome *outcome)
 	if (before != NULL)
 		words[0] = digest_resource(before);
 	words[1] = digest_resource(&outcome->after);
-	chain = digest_bytes(chain, words, sizeof(words));
-
-	digest -= words[0];
-	if (outcome->event != EVENT_DELETED)
-		digest += words[1];
+	state_digest_link(words, sizeof(words));
+	state_digest_replace(words[0], outcome->event != EVENT_DELETED ? words[1] : 0);
 }
 
 /* ------------------------------------------------------------------------
@@ -650,7 +577,7 @@ note_key_change(const KeyChange *change)
 {
 	if (change->kind != NULL)
 		watch_set_add(&machine.changes, change->kind, change->namespace);
-	state_machine_digest_change(change->digest_before, change->digest_after);
+	state_digest_change(change->digest_before, change->digest_after);
 	key_quota_note(change->key, change->growth);
 }
 
@@ -757,7 +684,7 @@ state_machine_conclude_deletion(const LogEntry *entry)
 	state_machine_begin_entry(entry);
 	if (large_deletion_conclude(&deleted))
 		key_revision = entry->index;
-	state_machine_digest_change(deleted, 0);
+	state_digest_change(deleted, 0);
 	key_quota_load(NULL);
 	state_machine_end_entry(entry);
 }

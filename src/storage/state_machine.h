@@ -17,36 +17,12 @@
 #include "protocol/peer_message.h"
 #include "resource/rules.h"
 #include "nodes/pg_list.h"
+#include "storage/applied_position.h"
 #include "utils/snapshot.h"
 #include "utils/uuid.h"
 #include "resource/event_filter.h"
 
-/*
- * Where the tables are as a snapshot sees them: the applied position of the
- * log, 0 if nothing was applied yet, and the floor of the history there; the
- * chain over all that was applied, and the digest of all resources and keys.
- *
- * The chain is a digest of the chain before an entry, the entry, and what it
- * did: the resources before and after each change, or the code of a refusal.  It
- * does not depend on how entries came together in batches.
- *
- * The digest is the sum, modulo 2^64, of those of the rows.  It is kept up by
- * what goes in and what comes out, so it says what store.resources should add up
- * to, without looking there.
- */
-typedef struct AppliedPosition
-{
-	uint64		index;
-	uint64		floor;
-	uint64		chain;
-	uint64		digest;
-	uint64		key_revision;	/* of the newest change of a key; 0: none yet */
-	uint64		key_floor;		/* the oldest that clients of keys may read */
-} AppliedPosition;
-
-extern AppliedPosition state_machine_position(Snapshot snapshot);
-
-/* Do the same as of now; the writer begins with this, and then writes on. */
+/* Return the applied position as of now; the writer begins with this, and then writes on. */
 extern AppliedPosition state_machine_open(void);
 
 /* Go on from there after another process has applied an entry, and discarded no history. */
@@ -119,15 +95,8 @@ extern bool state_machine_is_empty(void);
  */
 extern uint64 state_machine_row_digest(const Datum *values, const bool *isnull);
 
-/* Sum the digests of a table's rows; a NULL snapshot is the latest. */
-typedef uint64 (*RowDigest) (const Datum *values, const bool *isnull);
-extern uint64 state_machine_table_digest(const char *name, Snapshot snapshot, RowDigest row_digest);
-
-/* Do the same for all of the digested state but resources and keys. */
+/* Sum the digests of all of the digested state but resources and keys. */
 extern uint64 state_machine_auxiliary_digest(Snapshot snapshot);
-
-/* Account for a changed row by its digests before and after the change; 0 for no row. */
-extern void state_machine_digest_change(uint64 before, uint64 after);
 
 /* Go on at a later index, the rows of which have replaced ours. */
 extern void state_machine_move_to(const AppliedPosition *position);
