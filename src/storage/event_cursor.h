@@ -18,8 +18,6 @@
 #include "storage/segment_ring.h"
 #include "storage/table_writer.h"
 
-#define N_HISTORIES		2
-
 /* Charged for a row's header and index entries.  Part of the rules since command version 2. */
 #define EVENT_ROW_BYTES 256
 

@@ -23,9 +23,7 @@
 #include "storage/event_history.h"
 
 #include "ipc/node_status.h"
-#include "storage/history_jump.h"
 #include "storage/lmgr.h"
-#include "storage/segment_ring.h"
 #include "storage/table_writer.h"
 #include "utils/memutils.h"
 
@@ -68,10 +66,16 @@ current_segment(History *history)
 	return &history->ring.segments[history->ring.current];
 }
 
-/* Return the index and the time of the first event after an index; 0 if there is none. */
-static uint64
-event_after(const History *history, uint64 index, TimestampTz *time)
+SegmentRing *
+history_ring(HistoryKind kind)
 {
+	return &histories[kind].ring;
+}
+
+uint64
+history_event_after(HistoryKind kind, uint64 index, TimestampTz *time)
+{
+	const History *history = &histories[kind];
 	const Segment *segment = NULL;
 	TableReader reader;
 	uint64		found = 0;
@@ -108,7 +112,7 @@ history_open(void)
 		history->writer = NULL;
 		history->begun_at = 0;
 		if (segment->first != 0)
-			(void) event_after(history, segment->first - 1, &history->begun_at);
+			(void) history_event_after((HistoryKind) i, segment->first - 1, &history->begun_at);
 	}
 }
 
@@ -318,8 +322,8 @@ history_purge(uint64 revision)
 	return false;
 }
 
-static Size
-total_size(void)
+Size
+history_total_size(void)
 {
 	Size		total = 0;
 
@@ -333,87 +337,6 @@ history_held_segment(uint64 floor)
 {
 	const Segment *held = find_waste(floor);
 
-	return held != NULL && total_size() >= HELD_TIMES * (Size) store_history_size * 1024 ?
+	return held != NULL && history_total_size() >= HELD_TIMES * (Size) store_history_size * 1024 ?
 		held->table : InvalidOid;
-}
-
-/* ------------------------------------------------------------------------
- * How much to keep
- * ------------------------------------------------------------------------
- */
-
-/* Return the segment of any history that begins next after an index, or NULL. */
-static Segment *
-segment_after(uint64 index)
-{
-	Segment    *next = NULL;
-
-	for (int i = 0; i < lengthof(histories); i++)
-	{
-		Segment    *segment = segment_ring_after(&histories[i].ring, index);
-
-		if (segment != NULL && (next == NULL || segment->first < next->first))
-			next = segment;
-	}
-	return next;
-}
-
-/*
- * Return up to where history must go to fit into the limit, if a segment's
- * bytes are spread evenly.
- */
-static uint64
-floor_by_size(void)
-{
-	Size		limit = (Size) store_history_size * 1024;
-	Size		total = total_size();
-	Size		excess = total > limit ? total - limit : 0;
-	uint64		floor = 0;
-	Segment    *segment;
-
-	while (excess > 0 && (segment = segment_after(floor)) != NULL)
-	{
-		if (segment->n_bytes > excess)
-			return history_interpolate(segment->first, segment->last,
-									   (double) excess / (double) segment->n_bytes);
-		excess -= segment->n_bytes;
-		floor = segment->last;
-	}
-	return floor;
-}
-
-/*
- * Return the newest index above "floor" whose event is older than the cutoff,
- * or one near it: times are of the proposers' clocks and only about in order.
- */
-static uint64
-floor_by_time(History *history, uint64 floor, TimestampTz cutoff)
-{
-	uint64		low = floor;	/* the answer is here or above */
-	uint64		high = current_segment(history)->last; /* or here, or below */
-	uint64		middle = floor;
-
-	while (low < high)
-	{
-		TimestampTz time = 0;
-		uint64		found = event_after(history, middle, &time);
-
-		if (found != 0 && found <= high && time <= cutoff)
-			low = found;
-		else
-			high = middle;
-		middle = low + (high - low) / 2;
-	}
-	return low;
-}
-
-uint64
-history_wanted_floor(uint64 floor, TimestampTz now)
-{
-	uint64		wanted = Max(floor, floor_by_size());
-
-	for (int i = 0; i < lengthof(histories) && store_history_retention >= 0; i++)
-		wanted = floor_by_time(&histories[i], wanted,
-							   now - (int64) store_history_retention * USECS_PER_SEC);
-	return wanted;
 }

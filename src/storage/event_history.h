@@ -21,6 +21,7 @@
 #define STORE_EVENT_HISTORY_H
 
 #include "common/store.h"
+#include "storage/segment_ring.h"
 #include "utils/timestamp.h"
 
 #define HISTORY_SEGMENTS 8
@@ -58,6 +59,8 @@ typedef enum HistoryKind
 	HISTORY_OF_RESOURCES,
 	HISTORY_OF_KEYS
 } HistoryKind;
+
+#define N_HISTORIES		2
 
 /* Look what the segments hold; the first call of all, in a transaction. */
 extern void history_open(void);
@@ -108,11 +111,11 @@ extern bool history_purge(uint64 revision);
  */
 extern Oid	history_held_segment(uint64 floor);
 
-/*
- * Return the floor that store.history_retention and store.history_size would
- * have: nothing above it is older than the one, nor is there more of it than
- * the other.  Not lower than "floor".
- */
-extern uint64 history_wanted_floor(uint64 floor, TimestampTz now);
+/* Return the segments of a history, and the size of both histories, as this process knows them. */
+extern SegmentRing *history_ring(HistoryKind kind);
+extern Size history_total_size(void);
+
+/* Return the index and the time of the first event after an index; 0 if there is none. */
+extern uint64 history_event_after(HistoryKind kind, uint64 index, TimestampTz *time);
 
 #endif							/* STORE_EVENT_HISTORY_H */

@@ -36,6 +36,7 @@
 #include "pgstat.h"
 #include "protocol/command.h"
 #include "storage/event_history.h"
+#include "storage/history_limit.h"
 #include "storage/retention.h"
 #include "storage/state_machine.h"
 #include "utils/builtins.h"
