@@ -15,6 +15,10 @@
 #define STORE_KEY_IDENTITY_H
 
 #include "common/store.h"
+#include "storage/key_columns.h"
+
+/* The text columns from origin to name, which both tables have. */
+#define IDENTITY_COLUMNS	(KEYS_UID - KEYS_ORIGIN)
 
 /* Read which rules are in force.  Until then, a process uses the current ones. */
 extern void key_identity_open(void);
@@ -22,8 +26,11 @@ extern void key_identity_open(void);
 /* Tell whether the rules of a command version, or later ones, are in force. */
 extern bool key_identity_is_current(int version);
 
-/* Switch to them.  For the state machine, which must have flushed its writes. */
-extern void key_identity_upgrade(int version);
+/* Return the command version whose rules are in force. */
+extern int	key_identity_rules(void);
+
+/* Switch to the rules of a later one.  keys_reclassify() also corrects the rows. */
+extern void key_identity_switch(int version);
 
 /* Fill in the columns of a row of store.keys that follow from its key and value. */
 extern void key_identity_describe(Datum *values, bool *isnull);
@@ -35,5 +42,9 @@ extern void key_identity_describe(Datum *values, bool *isnull);
  */
 extern bool key_identity_covers(const Datum *after, const bool *after_isnull,
 								const Datum *before, const bool *before_isnull);
+
+/* Tell whether two such identities are equal, with or without the version of the kind. */
+extern bool key_identity_equals(const Datum *a, const bool *a_isnull,
+								const Datum *b, const bool *b_isnull, bool with_version);
 
 #endif							/* STORE_KEY_IDENTITY_H */

@@ -28,6 +28,7 @@
 #include "storage/history_jump.h"
 #include "storage/key_identity.h"
 #include "storage/key_quota.h"
+#include "storage/key_reclassify.h"
 #include "storage/key_request.h"
 #include "storage/key_tombstones.h"
 #include "storage/large_deletion.h"
@@ -614,7 +615,7 @@ upgrade_keys(int version)
 		key_store_close(machine.keys);
 	machine.keys = NULL;
 	history_flush(HISTORY_OF_KEYS);
-	key_identity_upgrade(version);
+	keys_reclassify(version);
 }
 
 void
