@@ -17,8 +17,8 @@
 #include "common/int.h"
 #include "nodes/pg_list.h"
 #include "storage/cluster_data.h"
+#include "storage/frozen_keys.h"
 #include "storage/key_quota.h"
-#include "storage/large_deletion.h"
 #include "storage/lease_store.h"
 #include "utils/memutils.h"
 
@@ -459,7 +459,7 @@ request_put(KeyStore *store, Bytes message, StringInfo buf)
 
 	if (error == NULL)
 		error = check_put(store, &put);
-	if (error == NULL && (large_deletion_index() != 0 || key_quota_applies(put.key)))
+	if (error == NULL && (frozen_keys_exist() || key_quota_applies(put.key)))
 	{
 		KeyValue	before = key_store_peek(store, put.key);
 
@@ -551,7 +551,7 @@ request_revoke(KeyStore *store, Bytes message, StringInfo buf)
 		return error;
 	if (key_store_lease_ttl(store, id) < 0)
 		return &ETCD_LEASE_NOT_FOUND;
-	if (large_deletion_index() != 0)
+	if (frozen_keys_exist())
 		key_store_scan_lease(store, id, find_frozen, &deletion);
 	if (deletion.is_frozen || large_deletion_freezes_lease(id))
 		return &ETCD_FROZEN;

@@ -14,6 +14,7 @@
 #include "port/pg_bswap.h"
 #include "storage/cluster_data.h"
 #include "storage/event_history.h"
+#include "storage/frozen_keys.h"
 #include "storage/key_quota.h"
 #include "storage/lease_store.h"
 #include "utils/memutils.h"
@@ -52,28 +53,19 @@ enum
 	N_OUTCOME_FIELDS
 };
 
-/* The keys that a request depends on. */
-typedef struct Scope
-{
-	List	   *deleted;		/* KeyRange */
-	List	   *compared;
-	int64		lease;			/* 0: none */
-	KeyTxn		txn;			/* if the request is one */
-} Scope;
-
 static struct
 {
 	MemoryContext context;
 	uint64		index;			/* 0: none is pending */
 	Command		command;		/* with the time, method and request */
 	int64		revision;		/* when it was scheduled */
-	Scope		scope;
+	DeletionScope scope;
 }			pending;
 
 /* The execution of the pending request. */
 static struct
 {
-	void		(*tend) (void); /* NULL: it is not being executed */
+	void		(*tend) (void);
 	uint64		n_keys;
 	uint64		digest;
 	StringInfoData first_key;
@@ -88,11 +80,11 @@ static const Bytes no_name = {"", 0};
  * ------------------------------------------------------------------------
  */
 
-static bool add_txn(Scope *scope, KeyTxn *txn);
+static bool add_txn(DeletionScope *scope, KeyTxn *txn);
 
 /* Previous values would make the outcome too large to keep, and have a low limit anyway. */
 static bool
-add_delete(Scope *scope, DeleteRequest *request)
+add_delete(DeletionScope *scope, DeleteRequest *request)
 {
 	scope->deleted = lappend(scope->deleted, &request->range);
 	return !request->prev_kv;
@@ -100,7 +92,7 @@ add_delete(Scope *scope, DeleteRequest *request)
 
 /* Puts and reads depend on more than keys: on leases, quotas and compactions. */
 static bool
-add_ops(Scope *scope, KeyOp *ops, int n_ops)
+add_ops(DeletionScope *scope, KeyOp *ops, int n_ops)
 {
 	for (int i = 0; i < n_ops; i++)
 	{
@@ -112,7 +104,7 @@ add_ops(Scope *scope, KeyOp *ops, int n_ops)
 }
 
 static bool
-add_txn(Scope *scope, KeyTxn *txn)
+add_txn(DeletionScope *scope, KeyTxn *txn)
 {
 	for (int i = 0; i < txn->n_compares; i++)
 		scope->compared = lappend(scope->compared, &txn->compares[i].range);
@@ -122,11 +114,11 @@ add_txn(Scope *scope, KeyTxn *txn)
 
 /* Find the scope of a request; false if it cannot be scheduled. */
 static bool
-find_scope(uint64 method, Bytes request, Scope *scope)
+find_scope(uint64 method, Bytes request, DeletionScope *scope)
 {
 	DeleteRequest *delete = palloc(sizeof(DeleteRequest));
 
-	*scope = (Scope) {0};
+	*scope = (DeletionScope) {0};
 	if (method == KEY_DELETE_RANGE)
 		return etcd_decode_delete(request, delete) == NULL && add_delete(scope, delete);
 	if (method == KEY_TXN)
@@ -152,7 +144,7 @@ bool
 large_deletion_wrap(KeyStore *keys, KeyMethod method, Bytes *request)
 {
 	int64		cost = 0;
-	Scope		scope;
+	DeletionScope scope;
 	ListCell   *lc;
 	StringInfoData buf;
 
@@ -189,13 +181,14 @@ static void
 set_index(uint64 index)
 {
 	pending.index = index;
+	frozen_keys_set(index != 0 ? &pending.scope : NULL);
 
 	/* Two processes add events meanwhile, and must agree on the segment. */
 	history_pin(index != 0);
 }
 
 static bool
-decode_pending(Bytes record, ProtobufField fields[N_PENDING_FIELDS], Scope *scope)
+decode_pending(Bytes record, ProtobufField fields[N_PENDING_FIELDS], DeletionScope *scope)
 {
 	return protobuf_read(record.data, record.length, fields, N_PENDING_FIELDS) &&
 		find_scope(fields[PB_METHOD].value, field_bytes(&fields[PB_REQUEST]), scope);
@@ -238,7 +231,7 @@ large_deletion_expires_lease(int64 id)
 {
 	ProtobufField fields[N_PENDING_FIELDS];
 	Bytes		value;
-	Scope		scope;
+	DeletionScope scope;
 
 	return cluster_data_get(SnapshotSelf, PENDING_SECTION, no_name, &value) &&
 		decode_pending(value, fields, &scope) &&
@@ -250,7 +243,7 @@ large_deletion_threatens(KeyStore *keys, Snapshot snapshot, const KeyRange *rang
 {
 	ProtobufField fields[N_PENDING_FIELDS];
 	Bytes		value;
-	Scope		scope;
+	DeletionScope scope;
 	KeyRange	span;
 	ListCell   *lc;
 
@@ -286,7 +279,7 @@ const EtcdError *
 large_deletion_schedule(KeyStore *keys, uint64 index, Bytes request, StringInfo buf)
 {
 	ProtobufField fields[PB_GAP + 1];
-	Scope		scope;
+	DeletionScope scope;
 	StringInfoData record;
 
 	if (!protobuf_read(request.data, request.length, fields, lengthof(fields)) ||
@@ -309,33 +302,6 @@ large_deletion_schedule(KeyStore *keys, uint64 index, Bytes request, StringInfo 
 	large_deletion_open();
 	response_number(buf, PB_SCHEDULED_INDEX, (int64) index);
 	return NULL;
-}
-
-static bool
-any_contains(List *ranges, Bytes key)
-{
-	ListCell   *lc;
-
-	foreach(lc, ranges)
-	{
-		if (key_range_contains(lfirst(lc), key))
-			return true;
-	}
-	return false;
-}
-
-bool
-large_deletion_freezes_lease(int64 lease)
-{
-	return pending.index != 0 && run.tend == NULL && lease != 0 && lease == pending.scope.lease;
-}
-
-bool
-large_deletion_freezes_key(Bytes key, int64 lease)
-{
-	return pending.index != 0 && run.tend == NULL &&
-		(large_deletion_freezes_lease(lease) ||
-		 any_contains(pending.scope.deleted, key) || any_contains(pending.scope.compared, key));
 }
 
 /* ------------------------------------------------------------------------
@@ -388,6 +354,7 @@ large_deletion_prepare(void (*tend) (void))
 	Assert(pending.index != 0);
 	memset(&run, 0, sizeof(run));
 	run.tend = tend;
+	frozen_keys_set(NULL);
 	initStringInfo(&run.first_key);
 	initStringInfo(&run.last_key);
 	recent_changes_discard();
@@ -403,7 +370,7 @@ large_deletion_prepare(void (*tend) (void))
 	run.answer = key_answer_end(&answer, error, key_store_revision(keys));
 	key_store_close(keys);
 	history_end();
-	run.tend = NULL;
+	frozen_keys_set(&pending.scope);
 }
 
 static bool

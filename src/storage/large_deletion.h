@@ -70,10 +70,6 @@ extern uint64 large_deletion_index(void);
 extern const EtcdError *large_deletion_schedule(KeyStore *keys, uint64 index, Bytes request,
 												StringInfo buf);
 
-/* Tell whether a key with this lease, or this lease itself, must not change. */
-extern bool large_deletion_freezes_key(Bytes key, int64 lease);
-extern bool large_deletion_freezes_lease(int64 lease);
-
 /* Delete the keys, and call tend() now and then.  Nothing outside the transaction changes. */
 extern void large_deletion_prepare(void (*tend) (void));
 

@@ -14,6 +14,7 @@
 
 #include "common/clock.h"
 #include "ipc/lease_clock.h"
+#include "storage/frozen_keys.h"
 #include "storage/key_request.h"
 #include "storage/large_deletion.h"
 #include "storage/lease_store.h"
