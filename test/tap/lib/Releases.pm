@@ -10,6 +10,8 @@ Releases - earlier releases of store, built from git history
 test/upgrade/releases lists them.  Each is unpacked and built on first use, in
 $STORE_RELEASES (default: build/releases).  Without git history the test is skipped.
 
+Concurrent runs of different checkouts share that directory, so tests must not write to it.
+
 =cut
 
 package Releases;
@@ -21,16 +23,26 @@ use Carp;
 use Digest::MD5 qw(md5_hex);
 use Fcntl       qw(:flock);
 use File::Basename;
-use File::Path qw(make_path);
+use File::Path qw(make_path remove_tree);
+use File::Temp ();
 use Installation;
 use PostgreSQL::Test::Utils;
 use Test::More;
 
 my $TOP = $ENV{TESTDIR};
 my $CONFIG = $ENV{SERVER_CONFIG} // 'pg_config';
-my $CACHE = ($ENV{STORE_RELEASES} // "$TOP/build/releases") . '/' . md5_hex($CONFIG);
+my $CACHE = $ENV{STORE_RELEASES} // "$TOP/build/releases";
+my @BUILD_FLAGS = ('with_llvm=no', 'WERROR=', 'COPT=-O0 -g0 -U_FORTIFY_SOURCE');
 my $CATALOG = slurp_file("$TOP/test/upgrade/catalog.sql");
 my %COMMITS = slurp_file("$TOP/test/upgrade/releases") =~ /^(\S+) ([0-9a-f]{40})$/mg;
+
+# The release under test.
+sub current
+{
+	my ($name) = slurp_file("$TOP/store.control") =~ /^default_version = '(.*)'$/m;
+
+	return $name;
+}
 
 # The releases from which a rolling upgrade is supported.
 sub names
@@ -40,24 +52,51 @@ sub names
 	return @names;
 }
 
-# The releases that get the long tests: the latest, or all of them in "make upgrades".
+# The releases that get the long tests: the latest two, or all of them in "make upgrades".
 sub in_depth
 {
-	my @names = $ENV{STORE_ALL_RELEASES} ? names() : (names())[-1];
+	my @names = $ENV{STORE_ALL_RELEASES} ? names() : (names())[ -2, -1 ];
 
 	return @names;
 }
 
-# Tests run in parallel and share the cache.
-sub exclusively
+# Return a directory of the cache.  If it is missing, $fill gets an empty one to fill.
+#
+# The directory gets its name only when it is complete.  Until then it has a unique one, because
+# the compiler of a test that was killed can still be writing.
+sub cached
 {
-	my ($name, $code) = @_;
+	my ($key, $fill) = @_;
+	my $directory = "$CACHE/$key";
 
 	make_path($CACHE);
-	open(my $lock, '>', "$CACHE/$name.lock") or croak "could not open lock file: $!";
-	flock($lock, LOCK_EX) or croak "could not lock: $!";
-	$code->();
-	close($lock) or croak "could not close lock file: $!";
+	open(my $lock, '>', "$directory.lock") or croak "could not open $directory.lock: $!";
+	flock($lock, LOCK_EX) or croak "could not lock $directory.lock: $!";
+	create($key, $fill) unless -d $directory;
+	close($lock) or croak "could not close $directory.lock: $!";
+	return $directory;
+}
+
+sub create
+{
+	my ($key, $fill) = @_;
+
+	remove_tree("$CACHE/$_") for grep { /^\Q$key\E\.new-/ } slurp_dir($CACHE);
+	my $new = File::Temp::tempdir("$key.new-XXXXXX", DIR => $CACHE);
+	$fill->($new);
+	rename $new, "$CACHE/$key" or croak "could not rename $new: $!";
+	return;
+}
+
+sub unpack_into
+{
+	my ($commit, $directory) = @_;
+	my $archive = PostgreSQL::Test::Utils::tempdir() . '/sources.tar';
+
+	plan skip_all => "needs commit $commit from the git history"
+	  unless run_log([ 'git', '-C', $TOP, 'cat-file', '-e', $commit ]);
+	system_or_bail('git', '-C', $TOP, 'archive', '-o', $archive, $commit);
+	system_or_bail('tar', '-xmf', $archive, '-C', $directory);
 	return;
 }
 
@@ -65,35 +104,29 @@ sub exclusively
 sub sources
 {
 	my ($name) = @_;
-	my $commit = $COMMITS{$name};
-	my $directory = "$CACHE/$commit";
 
-	exclusively(
-		$name,
-		sub {
-			return if -d $directory;
-			plan skip_all => "needs commit $commit from the git history"
-			  unless run_log([ 'git', '-C', $TOP, 'archive', '-o', "$directory.tar", $commit ]);
-			make_path("$directory.new");
-			system_or_bail('tar', '-xf', "$directory.tar", '-C', "$directory.new");
-			unlink "$directory.tar";
-			rename "$directory.new", $directory or croak "could not rename: $!";
-		});
-	return $directory;
+	return cached($COMMITS{$name}, sub { unpack_into($COMMITS{$name}, @_) });
 }
 
-# Build a make target of a release, and return the directory.
+# Return a directory with the sources of a release, in which a make target is built.
 sub build
 {
 	my ($name, $target) = @_;
-	my $directory = sources($name);
-	my @make = (
-		qw(make -s -j2 -C), $directory, $target, "PG_CONFIG=$CONFIG",
-		'with_llvm=no', 'WERROR=', 'COPT=-O0 -g0 -U_FORTIFY_SOURCE');
+
+	# Not the path of pg_config, which can be temporary, and stays the same in a server update.
+	my ($server, $error) = run_command([ $CONFIG, '--version', '--configure' ]);
+	croak "could not run $CONFIG: $error" unless $server;
 
 	delete local @ENV{qw(MAKEFLAGS MAKELEVEL PGXS)};
-	exclusively($name, sub { run_log(\@make) or croak "could not build release $name" });
-	return $directory;
+	return cached(
+		"$COMMITS{$name}-" . md5_hex("$server $target @BUILD_FLAGS"),
+		sub {
+			my ($directory) = @_;
+
+			unpack_into($COMMITS{$name}, $directory);
+			run_log([ qw(make -s -j2 -C), $directory, $target, "PG_CONFIG=$CONFIG", @BUILD_FLAGS ])
+			  or croak "could not build release $name";
+		});
 }
 
 # Return an install_path with the library, program and scripts of a release.
