@@ -50,6 +50,9 @@ Start an API server with RBAC.  C<prefix> is its etcd prefix (/registry), and C<
 of further arguments.  C<as> names its etcd certificate (app), and C<urls> other endpoints than the
 cluster's.  The users C<admin> and C<nobody>, who has no role, have static tokens.
 
+With C<urls> and C<files>, the cluster may be undefined.  C<files> is a directory with ca.crt, and
+with a .crt and a .key file each for C<server> and for the name in C<as>.
+
 =cut
 
 sub new
@@ -60,6 +63,7 @@ sub new
 		prefix => $params{prefix} // '/registry',
 		as => $params{as} // 'app',
 		urls => $params{urls},
+		files => $params{files} // $cluster->file('.'),
 		directory => PostgreSQL::Test::Utils::tempdir(),
 		port => PostgreSQL::Test::Cluster::get_free_port(),
 		programs => {},
@@ -82,7 +86,7 @@ Write a kubeconfig whose C<user> field is this YAML text; return its path (of C<
 sub write_kubeconfig
 {
 	my ($self, $name, $user) = @_;
-	my $ca = $self->{cluster}->file('ca.crt');
+	my $ca = "$self->{files}/ca.crt";
 
 	unlink $self->kubeconfig($name);
 	append_to_file($self->kubeconfig($name), <<"YAML");
@@ -122,7 +126,7 @@ sub start_api
 {
 	my ($self, @flags) = @_;
 	my $cluster = $self->{cluster};
-	my $files = $cluster->file('.');
+	my $files = $self->{files};
 	my $urls = $self->{urls} // [ map { $cluster->url($_) } $cluster->nodes ];
 	my $process = $self->start(
 		'kube-apiserver', '--etcd-servers=' . join(',', @$urls),
@@ -135,8 +139,7 @@ sub start_api
 		qw(--bind-address=127.0.0.1 --advertise-address=127.0.0.1 --endpoint-reconciler-type=none
 		  --service-account-issuer=test --service-cluster-ip-range=10.96.0.0/16
 		  --authorization-mode=RBAC), @flags);
-	my @probe = (qw(curl --silent --fail --noproxy * --max-time 5 --cacert), "$files/ca.crt",
-		"https://127.0.0.1:$self->{port}/readyz");
+	my @probe = $self->curl_command('/readyz', qw(--fail --max-time 5));
 
 	return StoreCluster::poll('kube-apiserver', sub {
 		croak 'kube-apiserver exited; see its log' unless $process->pumpable;
@@ -161,6 +164,21 @@ sub stop
 	$process->signal('KILL');
 	$process->finish;
 	return;
+}
+
+=item $kubernetes->curl_command(path, arguments)
+
+Return a command that sends a request as C<admin>.  It costs far less than kubectl.
+
+=cut
+
+sub curl_command
+{
+	my ($self, $path, @arguments) = @_;
+
+	return (
+		qw(curl --silent --no-buffer --noproxy * --oauth2-bearer admin-token --cacert),
+		"$self->{files}/ca.crt", @arguments, "https://127.0.0.1:$self->{port}$path");
 }
 
 =item $kubernetes->await_kind(plural.group)
