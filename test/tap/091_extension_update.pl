@@ -10,7 +10,7 @@ use Releases;
 use StoreCluster;
 use Test::More;
 
-my ($current) = slurp_file("$ENV{TESTDIR}/store.control") =~ /^default_version = '(.*)'$/m;
+my $current = Releases::current();
 my %files = (
 	"store--$current--next.sql" => 'CREATE FUNCTION store.anything_new() RETURNS int RETURN 1;',
 	'meddler.control' => "default_version = 'rows'\n",

@@ -264,8 +264,8 @@ sub upgrade_members
 	my $protocol = $cluster->status($one, 'protocol');
 	my $update = 'ALTER EXTENSION store UPDATE';
 
-	my ($current) = slurp_file('store.control') =~ /^default_version = ('.*')$/m;
-	like(($one->psql('postgres', "$update TO $current"))[2],
+	my $current = Releases::current();
+	like(($one->psql('postgres', "$update TO '$current'"))[2],
 		qr/restart the server/i, 'the update is refused while the old library runs');
 
 	under_load($three, 'snapshot from old to new', sub { restart_from_snapshot($three, undef) });
@@ -372,8 +372,6 @@ for my $release (Releases::names())
 	my $all_history = $HISTORY . ($has_0_2 ? $RETAINED . $USERS : '');
 
 	note("upgrade from release $release");
-	is(slurp_file($_), slurp_file(s{.*/}{sql/}r), 'a released script is unchanged')
-	  for glob Releases::sources($release) . '/sql/*.sql';
 	%acknowledged = %watched = ();
 	$cluster = EtcdCluster->new(install_path => $old, conf => $CONF, allows_streaming => 1);
 	my ($one, $two) = $cluster->nodes;

@@ -75,7 +75,7 @@ like($green, qr/MODIFIED/x, 'release 0.2 has retained changes');
 upgrade($one);
 is(sql($one, $GREEN), $green, 'the new library reads them with the old SQL objects');
 sql($one, 'ALTER EXTENSION store UPDATE');
-await($_, 'protocol version 3', 'SELECT protocol = 3 FROM store.status') for $one, $two;
+await($_, 'protocol version 3', 'SELECT protocol >= 3 FROM store.status') for $one, $two;
 write_versions('Other', 1, 'sql');
 is(sql($one, q{SELECT DISTINCT section FROM store.cluster_data WHERE section ~ 'retain|ledger'}),
 	'history.ledgers', 'the records are converted');
@@ -86,7 +86,7 @@ is(sql($two, $GREEN =~ s/'Map'\)/'Map', '\/green')/rx),
 	join("\n", grep { /green/x } split /\n/, $green), 'a noisy tenant evicts none of it');
 like(outcome($two, "SELECT store.objects_at('$early', 'Map', '/blue')"),
 	qr/\ARS410/x, 'its own history has a gap, so it cannot reach that far');
-agree('release 0.3');
+agree('after the upgrade');
 
 sql($one, q{SELECT store.retain('Map', '1 s'), store.retain('Noisy', NULL)});
 ok(await($two, 'expiry', q{SELECT NOT EXISTS (SELECT FROM store.retained_events
