@@ -15,6 +15,9 @@ else
 	: "${STORE_CACHE:=${XDG_CACHE_HOME:-$HOME/.cache}/store-tests}"
 fi
 
+# shellcheck source=scripts/wheels.sh
+. "$(dirname "${BASH_SOURCE[0]}")/wheels.sh"
+
 # Pinned, because new releases report new findings.
 RUFF_VERSION=0.17.8
 MYPY_VERSION=2.5.0
@@ -273,10 +276,11 @@ provide_test_tools()
 	local -a writable=("$STORE_CACHE"/{borrowed,ccache,go,ports,releases,work})
 
 	ensure_packages ca-certificates ccache git locales openssl python3-cryptography \
-		python3-kubernetes python3-venv systemd
+		python3-urllib3 python3-venv systemd
 	(umask 022 && mkdir -p "${writable[@]}")
 	[ "$(id -u)" -ne 0 ] || chown "$UNPRIVILEGED:" "${writable[@]}"
 	provide_go >/dev/null || status=1
+	provide_storectl_wheels >/dev/null || status=1
 	cached "kubernetes-$KUBERNETES_VERSION" install_kubernetes || status=1
 	return $status
 }
