@@ -315,7 +315,7 @@ build()
 # if there are any; sets BINDIR.
 install_privately()
 {
-	local root=$WORKSHOP/root bindir pkglibdir sharedir
+	local root=$WORKSHOP/root bindir pkglibdir sharedir localedir
 
 	bindir=$("$PG_CONFIG" --bindir)
 	pkglibdir=$("$PG_CONFIG" --pkglibdir)
@@ -330,6 +330,9 @@ install_privately()
 		link_missing "$pkglibdir" "$root$pkglibdir"
 		link_missing "$sharedir" "$root$sharedir"
 	fi
+	# A relocated server looks for its translations below the new root.
+	localedir=$("$PG_CONFIG" --localedir)
+	[ -e "$root$localedir" ] || ln -sfn "$localedir" "$root$localedir"
 }
 
 # Spare each storectl command of the private root from compiling its modules.  Python
