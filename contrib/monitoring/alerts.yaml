@@ -10,7 +10,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }}: its clients do not get what they ask for"
-          description: "SELECT * FROM store.health() there says why."
+          description: "SELECT * FROM store.problems there says why."
       - alert: StoreWarning
         expr: store_health_level == 1
         for: 5m
@@ -18,7 +18,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }}: something is wrong or late"
-          description: "SELECT * FROM store.health() there says what."
+          description: "SELECT * FROM store.problems there says what."
       - alert: StoreDiverged
         expr: store_health_diverged == 1
         labels:

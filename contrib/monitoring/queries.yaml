@@ -13,13 +13,28 @@ store_health:
         usage: "GAUGE"
         description: "1: members were found that have come to different states"
 
-# The last member check, as store.health() reports it; a scrape must not wait for other members.
+store_problem:
+  query: "SELECT code, severity, count(*) AS rows FROM store.problems GROUP BY code, severity"
+  metrics:
+    - code:
+        usage: "LABEL"
+        description: "see Problem codes in doc/monitoring.md"
+    - severity:
+        usage: "LABEL"
+        description: "WARNING or CRITICAL"
+    - rows:
+        usage: "GAUGE"
+        description: "current problems with this code"
+
+# The last member check, as store.problems reports it; a scrape must not wait for other members.
 store_members:
   query: >-
-    SELECT (message ~ 'but is not a member|has not joined the cluster|new connection to member')::int
-    AS missing, (message ~ 'belongs to another cluster')::int AS second_cluster,
-    (message ~ 'store.initial_cluster (lacks|differs between)')::int AS stale_list
-    FROM store.health()
+    SELECT (count(*) FILTER (WHERE code IN ('member_missing', 'member_unjoined',
+    'member_unreachable')) > 0)::int AS missing,
+    (count(*) FILTER (WHERE code = 'second_cluster') > 0)::int AS second_cluster,
+    (count(*) FILTER (WHERE code = 'member_undeclared' OR code = 'setting_differs'
+    AND objects = '{store.initial_cluster}') > 0)::int AS stale_list
+    FROM store.problems
   metrics:
     - missing:
         usage: "GAUGE"
@@ -51,14 +66,14 @@ store_mirror:
         description: "recorded gaps after the initial copy"
 
 store_retention:
-  query: "SELECT (message ~ 'retention is not met')::int AS unmet FROM store.health()"
+  query: "SELECT count(*) AS unmet FROM store.problems WHERE code = 'retention_unmet'"
   metrics:
     - unmet:
         usage: "GAUGE"
         description: "1: a rule's size limit has deleted history that is within its duration"
 
 store_quota:
-  query: "SELECT (message ~ 'quota is nearly full')::int AS nearly_full FROM store.health()"
+  query: "SELECT count(*) AS nearly_full FROM store.problems WHERE code = 'quota_nearly_full'"
   metrics:
     - nearly_full:
         usage: "GAUGE"

@@ -93,8 +93,11 @@ COMMENT ON FUNCTION store_internal.ask_members IS
 -- A client grant is required if a majority has it, and on a new member also if an older
 -- member has it.  Lacking one is CRITICAL only if a ready member has all that are required:
 -- clients must have somewhere better to go.
+--
+-- The last three columns become a row of store.problems; see src/common/problem_codes.h.
 CREATE OR REPLACE FUNCTION store_internal.compare_members(members jsonb)
-RETURNS TABLE (status text, member text, kind text, message text)
+RETURNS TABLE (status text, member text, kind text, message text,
+	code text, concerned text[], object text)
 LANGUAGE sql VOLATILE
 SET search_path = pg_catalog, pg_temp
 SET jit = off
@@ -123,28 +126,36 @@ BEGIN ATOMIC
 		format('role "%s" lacks %s on member "%s", unlike on member "%s"', name,
 			-- A member lists LOGIN only for a role that has access there.
 			coalesce(string_agg(value, ', ' ORDER BY value COLLATE "C")
-				FILTER (WHERE value <> 'LOGIN'), 'LOGIN'), member, holder)
+				FILTER (WHERE value <> 'LOGIN'), 'LOGIN'), member, holder),
+		'grants_differ', ARRAY[member, holder], name
 	FROM lack WHERE kind IN ('role', 'grant', 'key grant')
 	GROUP BY member, self, kind, name, holder
 	UNION ALL
 	SELECT 'WARNING', NULL, kind, format('%s %s differs between members: %s', kind, name,
-		string_agg(format('"%s" on "%s"', value, member), ', ' ORDER BY member))
+		string_agg(format('"%s" on "%s"', value, member), ', ' ORDER BY member)),
+		CASE kind WHEN 'setting' THEN 'setting_differs' ELSE 'policy_differs' END,
+		array_agg(member ORDER BY member), name
 	FROM item WHERE kind IN ('setting', 'policy') AND (kind, name) IN (SELECT kind, name FROM lack)
 	GROUP BY kind, name
 	UNION ALL
 	SELECT 'WARNING', member, 'connection',
-		format('a new connection to member "%s" failed: %s', member, error)
+		format('a new connection to member "%s" failed: %s', member, error),
+		'member_unreachable', ARRAY[member], NULL
 	FROM node WHERE error IS NOT NULL
 	UNION ALL
-	SELECT 'WARNING', f.member, f.kind, f.message
-	FROM node, jsonb_to_recordset(findings) AS f (member text, kind text, message text)
+	SELECT 'WARNING', f.member, f.kind, f.message, f.code, ARRAY[f.member], f.object
+	FROM node, jsonb_to_recordset(findings)
+		AS f (member text, kind text, message text, code text, object text)
 	UNION ALL
 	-- While a CA is being renewed, a file can have an old and a new certificate for it.
 	SELECT 'WARNING', member, 'certificate',
 		CASE WHEN max(not_after) IS NULL THEN format('could not read a certificate from "%s"', file)
 		ELSE format('certificate "%s" in "%s" %s on %s', subject, file,
 			CASE WHEN max(not_after) < now() THEN 'expired' ELSE 'expires' END,
-			to_char(max(not_after) AT TIME ZONE 'UTC', 'YYYY-MM-DD')) END
+			to_char(max(not_after) AT TIME ZONE 'UTC', 'YYYY-MM-DD')) END,
+		CASE WHEN max(not_after) IS NULL THEN 'certificate_unreadable'
+			WHEN max(not_after) < now() THEN 'certificate_expired' ELSE 'certificate_expiring' END,
+		ARRAY[member], file
 	FROM node, store.certificates WHERE self
 	GROUP BY member, file, subject
 	HAVING coalesce(max(not_after) < now() + interval '30 days', true)
@@ -158,7 +169,8 @@ RETURNS TABLE (status text, member text, kind text, message text)
 LANGUAGE sql VOLATILE
 SET search_path = pg_catalog, pg_temp
 BEGIN ATOMIC
-	SELECT * FROM store_internal.compare_members(store_internal.ask_members());
+	SELECT status, member, kind, message
+	FROM store_internal.compare_members(store_internal.ask_members());
 END;
 COMMENT ON FUNCTION store.check_members IS
 	'connect to every member and list differing roles, grants and settings, failing peer'

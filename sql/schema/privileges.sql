@@ -65,6 +65,8 @@ FROM (VALUES
 		store_internal.ask_members, store_internal.compare_members'),
 	('monitor', '0.3', 'SELECT ON', 'store.quotas'),
 	('monitor', '0.3', 'EXECUTE ON ROUTINE', 'store_internal.quotas'),
+	('monitor', '0.4', 'SELECT ON', 'store.problems'),
+	('monitor', '0.4', 'EXECUTE ON ROUTINE', 'store.member_state'),
 
 	('admin', '0.1', 'EXECUTE ON ROUTINE', 'store.admit, store.compact, store.leave,
 		store.remove_member, store.promote, store.transfer_leadership, store.stat_reset,

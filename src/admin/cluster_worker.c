@@ -37,7 +37,7 @@ report_waiting(const ErrorData *error)
 {
 	const NodeStatus *before = status_copy();
 
-	status_set_problem(WORKER_CLUSTER, bootstrap_describe(error));
+	status_set_problem(WORKER_CLUSTER, HEALTH_JOIN_WAITING, bootstrap_describe(error));
 	if (strcmp(before->problems[WORKER_CLUSTER], status_copy()->problems[WORKER_CLUSTER]) != 0)
 		ereport(LOG,
 				(errmsg("waiting to join the cluster: %s", error->message),
@@ -59,7 +59,7 @@ try_joining(MemoryContext context)
 		if (node->unjoined)
 			bootstrap_enter(node, NULL);
 		worker_commit();
-		status_set_problem(WORKER_CLUSTER, NULL);
+		status_clear_problem(WORKER_CLUSTER);
 	}
 	PG_CATCH();
 	{

@@ -11,27 +11,27 @@
  * Everything is judged by what this node knows, so ask every node.  Who answers
  * whom only the leader can tell.
  *
+ * store.problems lists the problems that are found here.  store.health() has their
+ * highest severity, and the messages of the most important ones.
+ *
  * Copyright (c) 2026, store contributors
  *
  *-------------------------------------------------------------------------
  */
-#include "common/store.h"
+#include "admin/health.h"
 
 #include "access/xlog.h"
 #include "admin/history_health.h"
-#include "admin/hooks.h"
 #include "api/row_builder.h"
 #include "admin/status.h"
 #include "common/clock.h"
 #include "common/compat.h"
-#include "lib/stringinfo.h"
+#include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "postmaster/postmaster.h"
 #include "cluster/reserved_connections.h"
 #include "cluster/standing.h"
 #include "common/stats.h"
-#include "etcd_api/methods.h"
-#include "ipc/endpoint_status.h"
 #include "ipc/node_status.h"
 #include "storage/row_security_gaps.h"
 #include "utils/timestamp.h"
@@ -41,29 +41,14 @@ STORE_FUNCTION(store_health);
 /* So many entries behind is more than a burst: a second of the greatest load. */
 #define MAX_LAG_ENTRIES	10000
 
+/* The problems of this node, grouped by how summarize() treats them. */
 typedef struct Health
 {
-	const char *status;
-	const char *message;		/* palloc'd or static */
+	List	   *own;			/* those of store.status */
+	List	   *symptoms;		/* often consequences of those, or of each other */
+	List	   *findings;		/* of the last member check */
+	List	   *notes;			/* warnings about roles and stored data */
 } Health;
-
-static Health
-critical(const char *message)
-{
-	return (Health) {"CRITICAL", message};
-}
-
-static Health
-warning(const char *message)
-{
-	return (Health) {"WARNING", message};
-}
-
-static void
-append_name(StringInfo list, const char *name)
-{
-	appendStringInfo(list, "%s\"%s\"", list->len > 0 ? ", " : "", name);
-}
 
 /* Tell whether a member is behind: a few entries for a long time, or many. */
 static bool
@@ -88,57 +73,76 @@ is_silent(const NodeStatus *node, const MemberStatus *member)
 											store_heartbeat_interval)));
 }
 
-/* Judge the members as their leader sees them. */
-static Health
-judge_members(const NodeStatus *node)
+/* Name the members that do not answer their leader, and say what that means for the quorum. */
+static Problem *
+silent_members(const NodeStatus *node)
 {
-	StringInfoData silent;
-	StringInfoData slow;
-	StringInfoData full;
-	uint32		n_voters = 0;
+	List	   *silent = NIL;
+	const char *names;
+	uint32		n_voters = status_count_voters(node);
 	uint32		n_silent = 0;
 	uint32		n_unheard = 0;
 
-	initStringInfo(&silent);
-	initStringInfo(&slow);
-	initStringInfo(&full);
 	for (uint32 i = 0; i < node->n_members; i++)
 	{
 		const MemberStatus *member = &node->members[i];
 		bool		voter = (member->member.role == RAFT_VOTER);
 
-		n_voters += voter;
-		if (member->low_on_disk)
-			append_name(&full, member->member.name);
 		if (is_silent(node, member))
 		{
 			n_silent += voter;
 			n_unheard += voter && member->last_contact == 0;
-			append_name(&silent, member->member.name);
+			silent = lappend(silent, pstrdup(member->member.name));
 		}
-		else if (member->member.id != node->node_id && is_slow(member))
-			append_name(&slow, member->member.name);
 	}
+	if (silent == NIL)
+		return NULL;
+	names = problem_quote_names(silent);
 
 	/*
 	 * Voters elected it, and have had no time to answer it as their leader.  If
 	 * they never do, it steps down, and then no leader is known.
 	 */
 	if (n_silent > (n_voters - 1) / 2 && n_unheard > 0)
-		return warning(psprintf("newly elected; no response yet from %s", silent.data));
+		return problem_of_members(HEALTH_NEWLY_ELECTED, silent,
+								  psprintf("newly elected; no response yet from %s", names));
 	if (n_silent > (n_voters - 1) / 2)
-		return critical(psprintf("no quorum of the %u voters: no response from %s",
-								 n_voters, silent.data));
-	if (silent.len > 0)
-		return warning(psprintf("%s not responding; writes stop when %u more of %u voters fail",
-								silent.data, (n_voters - 1) / 2 - n_silent + 1, n_voters));
-	if (full.len > 0)
-		return warning(psprintf("short of disk space: %s", full.data));
-	if (slow.len > 0)
-		return warning(psprintf("more than %d s or %d entries behind: %s", API_MAX_LAG_MS / 1000,
-								MAX_LAG_ENTRIES, slow.data));
-	return (Health) {"OK", psprintf("leader of %u voters and %u learners",
-									n_voters, node->n_members - n_voters)};
+		return problem_of_members(HEALTH_NO_QUORUM, silent,
+								  psprintf("no quorum of the %u voters: no response from %s",
+										   n_voters, names));
+	return problem_of_members(HEALTH_MEMBER_SILENT, silent,
+							  psprintf("%s not responding; writes stop when %u more of %u voters fail",
+									   names, (n_voters - 1) / 2 - n_silent + 1, n_voters));
+}
+
+/* Judge the members as their leader sees them. */
+static void
+judge_members(const NodeStatus *node, List **problems)
+{
+	List	   *slow = NIL;
+	List	   *full = NIL;
+
+	for (uint32 i = 0; i < node->n_members; i++)
+	{
+		const MemberStatus *member = &node->members[i];
+
+		if (member->low_on_disk)
+			full = lappend(full, pstrdup(member->member.name));
+		if (!is_silent(node, member) && member->member.id != node->node_id && is_slow(member))
+			slow = lappend(slow, pstrdup(member->member.name));
+	}
+	problem_list_add(problems, silent_members(node));
+	if (full != NIL)
+		problem_list_add(problems,
+						 problem_of_members(HEALTH_MEMBER_DISK_FULL, full,
+											psprintf("short of disk space: %s",
+													 problem_quote_names(full))));
+	if (slow != NIL)
+		problem_list_add(problems,
+						 problem_of_members(HEALTH_MEMBER_LAGGING, slow,
+											psprintf("more than %d s or %d entries behind: %s",
+													 API_MAX_LAG_MS / 1000, MAX_LAG_ENTRIES,
+													 problem_quote_names(slow))));
 }
 
 /* Name a disk where what is left is still enough, but less than twice what must be. */
@@ -173,62 +177,36 @@ few_connections(const NodeStatus *node)
 					MaxConnections, n_reserved);
 }
 
-static Health
-judge_service(const NodeStatus *node)
+static List *
+find_symptoms(const NodeStatus *node, const List *own)
 {
 	uint64		committed = pg_atomic_read_u64(&progress->commit_index);
 	uint64		applied = pg_atomic_read_u64(&progress->applied_index);
-	const char *problem = api_problem(node);
+	bool		takes_part = node->running && !node->removed && !node->detached;
+	bool		serves = takes_part && node->leader != 0 && standing_published() == STANDING_JOINED;
+	List	   *problems = NIL;
 
-	if (RecoveryInProgress())
-		return (Health) {"OK", "a standby, which takes no part in the cluster"};
-	if (!node->running || node->removed || node->detached || node->leader == 0 ||
-		standing_published() != STANDING_JOINED)
-		return critical(problem[0] != '\0' ? problem : "no leader is known");
-	if (node->problems[WORKER_APPLY][0] != '\0' || node->undecided || api_stall(node) != NULL ||
-		pg_atomic_read_u32(&progress->disk_space) != SPACE_ENOUGH || endpoint_is_missing())
-		return critical(problem);
-	if (problem[0] != '\0')
-		return warning(problem);
-	if (shrinking_disk() != NULL)
-		return warning(shrinking_disk());
-	if (few_connections(node) != NULL)
-		return warning(few_connections(node));
+	/* The raft worker publishes only one problem, and does so after the status. */
+	if ((takes_part && node->leader == 0 && !problem_list_include(own, HEALTH_NO_LEADER)) ||
+		(!serves && problem_list_severity(own) != SEVERITY_CRITICAL))
+		problem_list_add_message(&problems, HEALTH_NO_LEADER, "no leader is known");
+	if (!takes_part)
+		return problems;
+
+	problem_list_add_message(&problems, HEALTH_DISK_LOW, shrinking_disk());
+	problem_list_add_message(&problems, HEALTH_FEW_CONNECTIONS, few_connections(node));
 	if (committed > applied + MAX_LAG_ENTRIES)
-		return warning(psprintf(UINT64_FORMAT " committed entries are not applied yet",
-								committed - applied));
+		problem_list_add_message(&problems, HEALTH_APPLY_BACKLOG,
+								 psprintf(UINT64_FORMAT " committed entries are not applied yet",
+										  committed - applied));
 	if (node->state == RAFT_LEADER)
-		return judge_members(node);
-	return (Health) {"OK", psprintf("%s of \"%s\"", status_state_name(node),
-									api_leader_name(node))};
-}
-
-static Health
-add_warning(Health health, const char *message)
-{
-	if (message == NULL || strcmp(health.status, "CRITICAL") == 0)
-		return health;
-	return warning(strcmp(health.status, "OK") == 0 ? message :
-				   psprintf("%s; %s", health.message, message));
-}
-
-/* Add the findings of the last member check. */
-static Health
-judge(const NodeStatus *node)
-{
-	Health		health = judge_service(node);
-	const char *findings = node->problems[PROBLEM_MEMBER_CHECK];
-
-	if (findings[0] == '\0' || strcmp(health.status, "CRITICAL") == 0)
-		return health;
-	if (node->problems[PROBLEM_GRANTS][0] != '\0')
-		return critical(findings);
-	return add_warning(health, findings);
+		judge_members(node, &problems);
+	return problems;
 }
 
 /*
  * Ask a raft worker to come round that sleeps until it is asked, and so says nothing by its
- * silence.  If it has not by the next call, it is stopped (api_stall()).
+ * silence.  If it has not by the next call, it is stopped (HEALTH_RAFT_STALLED).
  */
 static void
 ask_raft_worker(void)
@@ -239,38 +217,115 @@ ask_raft_worker(void)
 		status_wake(WORKER_RAFT);
 }
 
+static List *
+all_problems(const Health *health)
+{
+	return list_concat(list_concat_copy(health->own, health->symptoms),
+					   list_concat_copy(health->findings, health->notes));
+}
+
+static Severity
+severity_of(const Health *health)
+{
+	return problem_list_severity(all_problems(health));
+}
+
+/* Find the problems that show without reading the store's tables.  No other is critical. */
+static Health
+judge_service(const StatusReading *reading)
+{
+	Health		health = {0};
+
+	if (RecoveryInProgress())
+		return health;
+	health.own = api_problems(reading);
+	health.symptoms = find_symptoms(&reading->node, health.own);
+	health.findings = reading->problems[PROBLEM_MEMBER_CHECK];
+	ask_raft_worker();
+	return health;
+}
+
+static Health
+judge(const StatusReading *reading)
+{
+	Health		health = judge_service(reading);
+
+	problem_list_add(&health.notes, row_security_gaps_report());
+
+	/* The tables of a node that does not serve may be stale or unreadable. */
+	if (severity_of(&health) == SEVERITY_CRITICAL)
+		return health;
+	problem_list_add(&health.symptoms, history_health_alarm());
+	problem_list_add(&health.notes, history_health_mirrors());
+	problem_list_add(&health.notes, history_health_retention());
+	problem_list_add(&health.notes, history_health_quotas());
+	Assert(severity_of(&health) != SEVERITY_CRITICAL);
+	return health;
+}
+
+List *
+health_problems(const StatusReading *reading)
+{
+	Health		health = judge(reading);
+
+	return all_problems(&health);
+}
+
 bool
 health_is_critical(void)
 {
-	NodeStatus *node = status_copy();
-	bool		result = strcmp(judge(node).status, "CRITICAL") == 0;
+	StatusReading *reading = status_copy_with_problems();
+	Health		health = judge_service(reading);
 
-	ask_raft_worker();
-	pfree(node);
-	return result;
+	pfree(reading);
+	return severity_of(&health) == SEVERITY_CRITICAL;
+}
+
+/* Return the message for a node with problems. */
+static const char *
+summarize(const Health *health)
+{
+	List	   *shown = list_copy(health->own);
+	char	   *findings = problem_list_message(health->findings);
+
+	foreach_ptr(Problem, symptom, health->symptoms)
+	{
+		if (problem_severity(symptom) > problem_list_severity(shown))
+			shown = lappend(shown, symptom);
+	}
+	if (problem_list_severity(shown) == SEVERITY_CRITICAL)
+		return problem_list_message(shown);
+
+	findings[pg_mbcliplen(findings, strlen(findings), PROBLEM_MESSAGE_SIZE - 1)] = '\0';
+	if (problem_list_severity(health->findings) == SEVERITY_CRITICAL)
+		return findings;
+	problem_list_add_message(&shown, HEALTH_UNCLASSIFIED_FINDING, findings);
+	return problem_list_message(list_concat(shown, health->notes));
+}
+
+/* Return the message for a node without problems. */
+static const char *
+describe_role(const NodeStatus *node)
+{
+	uint32		n_voters = status_count_voters(node);
+
+	if (!node->running)
+		return "a standby, which takes no part in the cluster";
+	if (node->state == RAFT_LEADER)
+		return psprintf("leader of %u voters and %u learners", n_voters, node->n_members - n_voters);
+	return psprintf("%s of \"%s\"", status_state_name(node), api_leader_name(node));
 }
 
 Datum
 store_health(PG_FUNCTION_ARGS)
 {
-	NodeStatus *node = status_copy();
-	const char *alarm;
-	Health		health;
+	const StatusReading *reading = status_copy_with_problems();
+	Health		health = judge(reading);
+	Severity	severity = severity_of(&health);
 	Row			row = {0};
 
-	health = judge(node);
-	alarm = strcmp(health.status, "OK") == 0 ? etcd_raised_alarm() : NULL;
-	if (alarm != NULL)
-		health = warning(psprintf("etcd alarm %s refuses writes until it is disarmed", alarm));
-	health = add_warning(health, row_security_gaps_report());
-	if (strcmp(health.status, "CRITICAL") != 0)
-	{
-		health = add_warning(health, history_health_mirrors());
-		health = add_warning(health, history_health_retention());
-		health = add_warning(health, history_health_quotas());
-	}
-	ask_raft_worker();
-	row_put_text(&row, health.status);
-	row_put_text(&row, health.message);
+	row_put_text(&row, severity_name(severity));
+	row_put_text(&row,
+				 severity == SEVERITY_OK ? describe_role(&reading->node) : summarize(&health));
 	return row_return(fcinfo, &row);
 }

@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * history_health.c
- *	  Warnings of store.health() about history that is being lost, and about quotas.
+ *	  Warnings of store.health() about history that is being lost, quotas and alarms.
  *
  * Copyright (c) 2026, store contributors
  *
@@ -11,6 +11,7 @@
 
 #include "access/table.h"
 #include "common/release.h"
+#include "etcd_api/methods.h"
 #include "executor/spi.h"
 #include "miscadmin.h"
 #include "storage/key_quota.h"
@@ -26,7 +27,7 @@
 typedef struct Names
 {
 	StringInfoData text;
-	int			count;
+	List	   *all;			/* complete and unchanged, unlike the text */
 } Names;
 
 /* Lock a relation and its indexes for reading, unless that would wait. */
@@ -57,20 +58,23 @@ try_lock(const char *name)
 static void
 add_name(Names *names, const char *name)
 {
-	if (names->count++ == 0)
+	int			count = list_length(names->all) + 1;
+
+	names->all = lappend(names->all, pstrdup(name));
+	if (count == 1)
 		initStringInfo(&names->text);
-	if (names->count == MAX_NAMES + 1)
+	if (count == MAX_NAMES + 1)
 		appendStringInfoString(&names->text, ", ...");
-	if (names->count > MAX_NAMES)
+	if (count > MAX_NAMES)
 		return;
-	appendStringInfoString(&names->text, names->count > 1 ? ", \"" : "\"");
+	appendStringInfoString(&names->text, count > 1 ? ", \"" : "\"");
 	for (int i = 0; i < MAX_NAME_BYTES && name[i] != '\0'; i++)
 		appendStringInfoChar(&names->text,
 							 name[i] > ' ' && name[i] <= '~' && name[i] != '"' ? name[i] : '?');
 	appendStringInfoChar(&names->text, '"');
 }
 
-const char *
+Problem *
 history_health_mirrors(void)
 {
 	MemoryContext caller = CurrentMemoryContext;
@@ -82,18 +86,21 @@ history_health_mirrors(void)
 	SPI_connect();
 	if (SPI_execute("SELECT prefix FROM store.mirrors"
 					" WHERE coalesce(state OPERATOR(pg_catalog.=) 'stalled', true) ORDER BY 1",
-					true, MAX_NAMES + 1) != SPI_OK_SELECT)
+					true, 0) != SPI_OK_SELECT)
 		elog(ERROR, "could not read store.mirrors");
 	MemoryContextSwitchTo(caller);
 	for (uint64 i = 0; i < SPI_processed; i++)
 		add_name(&names, SPI_getvalue(SPI_tuptable->vals[i], SPI_tuptable->tupdesc, 1));
 	SPI_finish();
-	return names.count == 0 ? NULL :
-		psprintf("mirror is stalled: %s (see store.mirrors)", names.text.data);
+	if (names.all == NIL)
+		return NULL;
+	return problem_of_objects(HEALTH_MIRROR_STALLED, names.all,
+							  psprintf("mirror is stalled: %s (see store.mirrors)",
+									   names.text.data));
 }
 
 /* The monitor grant shows no origins, so only the kinds are named. */
-const char *
+Problem *
 history_health_retention(void)
 {
 	Names		names = {0};
@@ -114,12 +121,14 @@ history_health_retention(void)
 		if (ledgers_shortfalls(ledgers, rule, GetCurrentTimestamp()) != NIL)
 			add_name(&names, rule->scope.kind ? rule->scope.kind : "*");
 	}
-	return names.count == 0 ? NULL :
-		psprintf("retention is not met, because max_size is too small for kind %s"
-				 " (see store.retention)", names.text.data);
+	if (names.all == NIL)
+		return NULL;
+	return problem_of_objects(HEALTH_RETENTION_UNMET, names.all,
+							  psprintf("retention is not met, because max_size is too small for kind %s"
+									   " (see store.retention)", names.text.data));
 }
 
-const char *
+Problem *
 history_health_quotas(void)
 {
 	Names		names = {0};
@@ -132,6 +141,23 @@ history_health_quotas(void)
 		if (key_quota_is_nearly_full(lfirst(cell)))
 			add_name(&names, key_quota_name(lfirst(cell)));
 	}
-	return names.count == 0 ? NULL :
-		psprintf("quota is nearly full: %s (see store.quotas)", names.text.data);
+	if (names.all == NIL)
+		return NULL;
+	return problem_of_objects(HEALTH_QUOTA_NEARLY_FULL, names.all,
+							  psprintf("quota is nearly full: %s (see store.quotas)",
+									   names.text.data));
+}
+
+Problem *
+history_health_alarm(void)
+{
+	const char *alarm;
+
+	if (release_installed() < RELEASE_0_2 || !try_lock("cluster_data"))
+		return NULL;
+	alarm = etcd_raised_alarm();
+	if (alarm == NULL)
+		return NULL;
+	return problem_of_object(HEALTH_ETCD_ALARM, alarm,
+							 psprintf("etcd alarm %s refuses writes until it is disarmed", alarm));
 }

@@ -1,10 +1,10 @@
 /*-------------------------------------------------------------------------
  *
  * history_health.h
- *	  Warnings of store.health() about history that is being lost, and about quotas.
+ *	  Warnings of store.health() about history that is being lost, quotas and alarms.
  *
  * They describe replicated state, so all members report the same, and they must never make
- * one unready.  Each function returns a message or NULL, and waits for no lock.
+ * one unready.  Each function returns a problem or NULL, and waits for no lock.
  *
  *-------------------------------------------------------------------------
  */
@@ -12,14 +12,18 @@
 #define STORE_HISTORY_HEALTH_H
 
 #include "common/store.h"
+#include "common/problem.h"
 
 /* Name the mirrors that have stalled, or whose checkpoint is unreadable. */
-extern const char *history_health_mirrors(void);
+extern Problem *history_health_mirrors(void);
 
 /* Name the retention rules that are not met. */
-extern const char *history_health_retention(void);
+extern Problem *history_health_retention(void);
 
 /* Name the quotas that are nearly full. */
-extern const char *history_health_quotas(void);
+extern Problem *history_health_quotas(void);
+
+/* Name an etcd alarm that a client has raised. */
+extern Problem *history_health_alarm(void);
 
 #endif							/* STORE_HISTORY_HEALTH_H */

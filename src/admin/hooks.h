@@ -16,7 +16,4 @@ extern void dump_upgrade_guard_init(void);	/* dump_upgrade_guard.c: pg_upgradecl
 extern void pass_by_init(void); /* pass_by.c: lets drivers look for another node */
 extern void extension_hooks_init(void); /* extension_hooks.c: CREATE and DROP EXTENSION */
 
-/* Tell whether store.health() would say CRITICAL; needs a transaction.  (health.c) */
-extern bool health_is_critical(void);
-
 #endif							/* STORE_ADMIN_HOOKS_H */

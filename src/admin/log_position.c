@@ -64,9 +64,12 @@ column_number(int number)
 static int64
 last_own_index(void)
 {
-	const NodeStatus *node = status_copy();
+	const StatusReading *reading = status_copy_with_problems();
+	const NodeStatus *node = &reading->node;
+	bool		undecided = problem_list_include(reading->problems[PROBLEM_DIVERGENCE],
+												 HEALTH_DIVERGENCE_UNDECIDED);
 
-	return node->undecided && node->leader != 0 ? (int64) node->start_index : PG_INT64_MAX;
+	return undecided && node->leader != 0 ? (int64) node->start_index : PG_INT64_MAX;
 }
 
 /* The caller's rollback restores the role and the settings, and releases the locks. */

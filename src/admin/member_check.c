@@ -31,6 +31,7 @@
 #include "common/release.h"
 #include "executor/spi.h"
 #include "storage/lmgr.h"
+#include "utils/array.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/json.h"
@@ -55,12 +56,29 @@ STORE_FUNCTION(store_ask_members);
 	"SELECT ready, (SELECT jsonb_agg(c) FROM store.member_config AS c), cluster_id, unjoined" \
 	" FROM store_internal.raft_probe()"
 
-/* The messages for each problem slot, and whether all members were compared. */
+/* The columns of both queries.  The SQL objects before 0.4 have only the first three. */
+enum
+{
+	FINDING_STATUS = 1,
+	FINDING_KIND,
+	FINDING_MESSAGE,
+	FINDING_CODE,
+	FINDING_MEMBERS,
+	FINDING_OBJECT
+};
+
 #define FINDINGS_QUERY \
-	"SELECT string_agg(message, '; ') FILTER (WHERE status = 'CRITICAL' AND kind = 'key grant')," \
-	" string_agg(message, '; ') FILTER (WHERE status = 'CRITICAL')," \
-	" string_agg(message, '; '), min(member) FILTER (WHERE kind = 'connection')" \
-	" FROM store_internal.compare_members($1)"
+	"SELECT status, kind, message, code, concerned, object FROM store_internal.compare_members($1)"
+#define OLD_FINDINGS_QUERY \
+	"SELECT status, kind, message FROM store_internal.compare_members($1)"
+
+typedef struct Findings
+{
+	List	   *all;			/* of Problem */
+	List	   *grants;			/* of those, why this member is not ready */
+	List	   *key_grants;		/* of those, why it is not ready for etcd clients */
+	bool		is_partial;		/* a member could not be compared */
+} Findings;
 
 /* Run PEER_QUERY.  On any failure, return NULL and set *error. */
 static PeerRows *
@@ -72,13 +90,19 @@ ask(const char *conninfo, bool is_expected, ErrorData **error)
 }
 
 static void
-add_finding(StringInfo findings, const char *member, const char *kind, const char *message)
+add_finding(StringInfo findings, const char *member, const char *kind, ProblemCode code,
+			const char *object, const char *message)
 {
-	appendStringInfo(findings, "%s{\"kind\": \"%s\", \"member\": ",
-					 findings->len > 0 ? ", " : "", kind);
+	appendStringInfo(findings, "%s{\"kind\": \"%s\", \"code\": \"%s\", \"member\": ",
+					 findings->len > 0 ? ", " : "", kind, problem_code_name(code));
 	escape_json(findings, member);
 	appendStringInfoString(findings, ", \"message\": ");
 	escape_json(findings, message);
+	if (object != NULL)
+	{
+		appendStringInfoString(findings, ", \"object\": ");
+		escape_json(findings, object);
+	}
 	appendStringInfoChar(findings, '}');
 }
 
@@ -87,10 +111,10 @@ static bool
 check_cluster(StringInfo findings, const NodeStatus *node, const char *name, const PeerRows *rows)
 {
 	if (peer_text(rows, 3)[0] == 't')
-		add_finding(findings, name, "missing voter",
+		add_finding(findings, name, "missing voter", HEALTH_MEMBER_UNJOINED, NULL,
 					psprintf("the server of \"%s\" has not joined the cluster", name));
 	else if (strcmp(peer_text(rows, 2), cluster_id_text(&node->cluster_id)) != 0)
-		add_finding(findings, name, "second cluster",
+		add_finding(findings, name, "second cluster", HEALTH_SECOND_CLUSTER, peer_text(rows, 2),
 					psprintf("the server of \"%s\" belongs to another cluster, %s",
 							 name, peer_text(rows, 2)));
 	else
@@ -115,7 +139,7 @@ check_declared(StringInfo findings, NodeStatus *node)
 		for (int j = 0; j < declared.n_members; j++)
 			is_listed |= strcmp(declared.members[j].name, name) == 0;
 		if (!is_listed)
-			add_finding(findings, name, "member list",
+			add_finding(findings, name, "member list", HEALTH_MEMBER_UNDECLARED, NULL,
 						psprintf("store.initial_cluster lacks member \"%s\"", name));
 	}
 	for (int i = 0; i < declared.n_members; i++)
@@ -126,7 +150,7 @@ check_declared(StringInfo findings, NodeStatus *node)
 
 		if (cluster_find(node, 0, name) != NULL)
 			continue;
-		add_finding(findings, name, "missing voter",
+		add_finding(findings, name, "missing voter", HEALTH_MEMBER_MISSING, NULL,
 					psprintf("\"%s\" is in store.initial_cluster, but is not a member", name));
 		rows = ask(initial_cluster_conninfo(&declared.members[i]), false, &error);
 		if (error == NULL && peer_text(rows, 3)[0] != 't')
@@ -192,17 +216,18 @@ store_ask_members(PG_FUNCTION_ARGS)
 }
 
 static void
-publish(const char *key_grants, const char *grants, const char *all)
+publish(const List *key_grants, const List *grants, const List *all)
 {
-	status_set_problem(PROBLEM_KEY_GRANTS, key_grants);
-	status_set_problem(PROBLEM_GRANTS, grants);
-	status_set_problem(PROBLEM_MEMBER_CHECK, all);
+	status_publish_problems(PROBLEM_KEY_GRANTS, key_grants);
+	status_publish_problems(PROBLEM_GRANTS, grants);
+	status_publish_problems(PROBLEM_MEMBER_CHECK, all);
 }
 
 void
 member_check_require(void)
 {
-	const char *reason = "the grants of this new member have not been checked yet";
+	List	   *reason = list_make1(problem_make(HEALTH_GRANTS_UNCHECKED,
+												 "the grants of this new member have not been checked yet"));
 
 	if (release_installed() < RELEASE_0_2)
 		return;
@@ -214,7 +239,7 @@ void
 member_check_forget(void)
 {
 	marker_set(MARKER_NEW_MEMBER, false);
-	publish(NULL, NULL, NULL);
+	publish(NIL, NIL, NIL);
 }
 
 /* Return for how long a condition has held in consecutive runs. */
@@ -233,30 +258,80 @@ duration_ms(pg_atomic_uint64 *since_ms, bool holds)
 }
 
 static char *
-result_column(int number)
+finding_text(HeapTuple row, int column)
 {
-	return SPI_getvalue(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, number);
+	return SPI_getvalue(row, SPI_tuptable->tupdesc, column);
+}
+
+static Problem *
+read_finding(HeapTuple row)
+{
+	Problem    *problem = problem_make(HEALTH_UNCLASSIFIED_FINDING,
+									   finding_text(row, FINDING_MESSAGE));
+	Datum		members;
+	Datum	   *names;
+	int			n_names;
+	bool		isnull;
+
+	if (SPI_tuptable->tupdesc->natts < FINDING_CODE)
+		return problem;
+	problem->code = problem_code_by_name(finding_text(row, FINDING_CODE));
+	members = SPI_getbinval(row, SPI_tuptable->tupdesc, FINDING_MEMBERS, &isnull);
+	Assert(!isnull);
+	deconstruct_array(DatumGetArrayTypeP(members), TEXTOID, -1, false, TYPALIGN_INT,
+					  &names, NULL, &n_names);
+	for (int i = 0; i < n_names; i++)
+		problem->members = lappend(problem->members, TextDatumGetCString(names[i]));
+	if (finding_text(row, FINDING_OBJECT) != NULL)
+		problem->objects = list_make1(finding_text(row, FINDING_OBJECT));
+	return problem;
+}
+
+static Findings
+read_findings(void)
+{
+	Findings	findings = {0};
+
+	for (uint64 i = 0; i < SPI_processed; i++)
+	{
+		HeapTuple	row = SPI_tuptable->vals[i];
+		Problem    *problem = read_finding(row);
+		const char *kind = finding_text(row, FINDING_KIND);
+
+		problem_list_add(&findings.all, problem);
+		findings.is_partial |= strcmp(kind, "connection") == 0;
+		if (strcmp(finding_text(row, FINDING_STATUS), "CRITICAL") != 0)
+			continue;
+		problem_list_add(&findings.grants, problem);
+		if (strcmp(kind, "key grant") == 0)
+			problem_list_add(&findings.key_grants, problem);
+	}
+	return findings;
 }
 
 /* Publish the result of FINDINGS_QUERY.  Returns the time until the next run. */
 static uint64
 publish_findings(void)
 {
-	const char *grants = result_column(2);
-	const char *all = result_column(3);
-	uint64		lacking_ms = duration_ms(&progress->lacks_grants_since_ms, grants != NULL);
-	uint64		findings_ms = duration_ms(&progress->findings_since_ms, all != NULL);
+	Findings	found = read_findings();
+	bool		lacks_grants = found.grants != NIL;
+	uint64		lacking_ms = duration_ms(&progress->lacks_grants_since_ms, lacks_grants);
+	uint64		findings_ms = duration_ms(&progress->findings_since_ms, found.all != NIL);
 
 	if (lacking_ms >= GRACE_MS || marker_is_set(MARKER_NEW_MEMBER))
-		publish(result_column(1), grants, all);
+	{
+		foreach_ptr(Problem, problem, found.grants)
+			problem->code = HEALTH_GRANTS_MISSING;
+		publish(found.key_grants, found.grants, found.all);
+	}
 	else
-		publish(NULL, NULL, all);
-	if (grants == NULL && result_column(4) == NULL)
+		publish(NIL, NIL, found.all);
+	if (!lacks_grants && !found.is_partial)
 		marker_set(MARKER_NEW_MEMBER, false);
 
-	if (all == NULL)
+	if (found.all == NIL)
 		return HEALTHY_INTERVAL_MS;
-	return Min(MIN_INTERVAL_MS + (grants != NULL ? lacking_ms : findings_ms) / 2, MAX_INTERVAL_MS);
+	return Min(MIN_INTERVAL_MS + (lacks_grants ? lacking_ms : findings_ms) / 2, MAX_INTERVAL_MS);
 }
 
 void
@@ -288,8 +363,10 @@ member_check_run(void)
 		LockDatabaseObject(ExtensionRelationId, extension, 0, AccessShareLock);
 	if (OidIsValid(extension) && epoch == pg_atomic_read_u64(&progress->epoch))
 	{
-		if (SPI_execute_with_args(FINDINGS_QUERY, 1, &type, &members, NULL, false, 0) !=
-			SPI_OK_SELECT)
+		const char *query = release_installed() >= RELEASE_0_4 ?
+			FINDINGS_QUERY : OLD_FINDINGS_QUERY;
+
+		if (SPI_execute_with_args(query, 1, &type, &members, NULL, false, 0) != SPI_OK_SELECT)
 			elog(ERROR, "could not compare the members");
 
 		/* A reload during this run has asked for another one; keep that. */

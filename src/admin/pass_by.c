@@ -15,6 +15,7 @@
  *
  *-------------------------------------------------------------------------
  */
+#include "admin/health.h"
 #include "admin/hooks.h"
 
 #include "access/xact.h"

@@ -21,6 +21,7 @@
 #include "ipc/request.h"
 #include "ipc/node_status.h"
 #include "mb/pg_wchar.h"
+#include "replication/detach_reason.h"
 #include "storage/backup_file.h"
 #include "storage/row_policy.h"
 #include "utils/builtins.h"

@@ -43,6 +43,7 @@
 #include "common/compat.h"
 #include "common/conninfo.h"
 #include "ipc/callers.h"
+#include "replication/detach_reason.h"
 #include "storage/row_policy.h"
 
 STORE_FUNCTION(store_raft_meet);
@@ -80,16 +81,6 @@ takes_part(const NodeStatus *node)
 	return !node->detached && !node->removed;
 }
 
-static uint32
-count_voters(const NodeStatus *node)
-{
-	uint32		n_voters = 0;
-
-	for (uint32 i = 0; i < node->n_members; i++)
-		n_voters += node->members[i].member.role == RAFT_VOTER;
-	return n_voters;
-}
-
 /* ------------------------------------------------------------------------
  * Being met
  * ------------------------------------------------------------------------
@@ -118,7 +109,7 @@ accept_claim(const NodeStatus *node, const pg_uuid_t *cluster_id, const char *na
 	/* The lock is busy while this node joins a cluster. */
 	if (is_on_probation(node) && bootstrap_lock(false))
 		recover_stop(RECOVER_YIELD, &node->cluster_id,
-					 psprintf("it founded a second cluster at the address of member \"%s\" of cluster %s",
+					 psprintf(SECOND_CLUSTER_MARK " at the address of member \"%s\" of cluster %s",
 							  name, cluster_id_text(cluster_id)));
 }
 
@@ -161,7 +152,7 @@ store_raft_meet(PG_FUNCTION_ARGS)
 	row_put(&row, UUIDPGetDatum(&node->cluster_id), node->unjoined);
 	row_put_bool(&row, node->leader != 0);
 	row_put_bool(&row, takes_part(node));
-	row_put_bigint(&row, count_voters(node));
+	row_put_bigint(&row, status_count_voters(node));
 	row_put_text(&row, caller != NULL ? caller->member.conninfo : NULL);
 	if (is_same)
 		put_position(&row, PG_GETARG_INT64(4));
@@ -281,7 +272,7 @@ static void
 retire(const NodeStatus *node, const Meeting *other)
 {
 	recover_stop(RECOVER_DETACH, &node->cluster_id,
-				 psprintf("its cluster was replaced by the recovered cluster %s on \"%s\"",
+				 psprintf(REPLACED_MARK "%s on \"%s\"",
 						  cluster_id_text(&other->cluster_id), other->member->name));
 }
 
@@ -313,7 +304,7 @@ check_absent(NodeStatus *node)
 {
 	Membership *declared = bootstrap_declared_membership();
 	const Member *self = membership_find_name(declared, node->name);
-	bool		is_minority = 2 * count_voters(node) <= declared->n_members;
+	bool		is_minority = 2 * status_count_voters(node) <= declared->n_members;
 	bool		has_met = false;
 
 	if (!takes_part(node) || !cluster_id_is_recovered(&node->cluster_id) ||
@@ -346,20 +337,30 @@ is_in_good_contact(const NodeStatus *node, const MemberStatus *member)
 		!callers_had_trouble();
 }
 
+static Problem *
+fork_problem(List *members)
+{
+	if (members == NIL)
+		return NULL;
+	return problem_of_members(HEALTH_HISTORY_FORKED, members,
+							  psprintf("the history of this member has forked from that of %s:"
+									   " choose a side with \"storectl recover\"",
+									   problem_quote_names(members)));
+}
+
 long
 rivals_check(void)
 {
 	NodeStatus *node = status_copy();
 	const MemberStatus *self = cluster_find(node, node->node_id, NULL);
 	bool		has_met = false;
-	StringInfoData forked;
+	List	   *forked = NIL;
 
 	if (!node->running || node->unjoined || node->removed)
 		return -1;
 	if (!check_address(node, self != NULL ? self->member.conninfo : NULL))
 		return MEET_AGAIN_MS;
 
-	initStringInfo(&forked);
 	for (uint32 i = 0; i < node->n_members; i++)
 	{
 		const MemberStatus *member = &node->members[i];
@@ -372,14 +373,12 @@ rivals_check(void)
 		if (stop_for_successor(node, &other))
 			return MEET_AGAIN_MS;
 		if (other.is_compared && log_position_has_forked(&other.ours, &other.theirs))
-			appendStringInfo(&forked, "%s\"%s\"", forked.len > 0 ? ", " : "", member->member.name);
+			forked = lappend(forked, pstrdup(member->member.name));
 		if ((other.is_too_old || (is_same_cluster(node, &other) && other.takes_part)) &&
 			!check_address(node, other.our_address))
 			return MEET_AGAIN_MS;
 	}
-	status_set_problem(PROBLEM_FORK, forked.len == 0 ? NULL :
-					   psprintf("the history of this member has forked from that of %s:"
-								" choose a side with \"storectl recover\"", forked.data));
+	status_publish_problem(PROBLEM_FORK, fork_problem(forked));
 	if (check_absent(node))
 		return CALL_AGAIN_MS;
 	return has_met ? MEET_AGAIN_MS : -1;

@@ -22,6 +22,7 @@
 #include "ipc/endpoint_status.h"
 #include "ipc/node_status.h"
 #include "utils/builtins.h"
+#include "utils/lsyscache.h"
 #include "utils/syscache.h"
 #include "utils/uuid.h"
 
@@ -52,34 +53,36 @@ release_problem(void)
 }
 
 /* Name the indexes of users that are out of service; REINDEX ends that. */
-static const char *
-index_problem(void)
+static List *
+index_problems(void)
 {
 	StoppedIndex *indexes = palloc(MAX_STOPPED_INDEXES * sizeof(StoppedIndex));
-	StringInfoData text;
+	List	   *problems = NIL;
 
 	status_read_stopped_indexes(indexes);
-	initStringInfo(&text);
 	for (int i = 0; i < MAX_STOPPED_INDEXES; i++)
 	{
 		HeapTuple	index = SearchSysCache1(INDEXRELID, ObjectIdGetDatum(indexes[i].oid));
+		const char *name;
 
 		if (!HeapTupleIsValid(index))
 			continue;
-		if (!((Form_pg_index) GETSTRUCT(index))->indislive)
-			appendStringInfo(&text, "%s%s", text.len > 0 ? "; " : "", indexes[i].problem);
+		name = get_rel_name(indexes[i].oid);
+		if (name != NULL && !((Form_pg_index) GETSTRUCT(index))->indislive)
+			problem_list_add(&problems,
+							 problem_of_object(HEALTH_INDEX_STOPPED, name, indexes[i].problem));
 		ReleaseSysCache(index);
 	}
 	pfree(indexes);
-	return text.data;
+	return problems;
 }
 
 /*
  * Return what has come to a stand, or NULL: a worker that is silent for as long
  * again as it said.
  */
-const char *
-api_stall(const NodeStatus *node)
+static Problem *
+stall_problem(const NodeStatus *node)
 {
 	uint64		now = monotonic_ms();
 	uint64		due = pg_atomic_read_u64(&progress->raft_due_ms);
@@ -87,68 +90,63 @@ api_stall(const NodeStatus *node)
 
 	if (node->running && now > due &&
 		now - due > 2 * Max(store_election_timeout, store_heartbeat_interval))
-		return psprintf("the raft worker has made no progress for " UINT64_FORMAT " s", (now - due) / 1000);
+		return problem_make(HEALTH_RAFT_STALLED,
+							psprintf("the raft worker has made no progress for " UINT64_FORMAT " s",
+									 (now - due) / 1000));
 	if (unapplied != 0 && now > unapplied && now - unapplied > API_MAX_LAG_MS)
-		return psprintf("committed entries have been waiting to be applied for " UINT64_FORMAT " s",
-						(now - unapplied) / 1000);
+		return problem_make(HEALTH_APPLY_STALLED,
+							psprintf("committed entries have been waiting to be applied for " UINT64_FORMAT " s",
+									 (now - unapplied) / 1000));
 	return NULL;
 }
 
 /* Say what a node that does not serve yet is waiting for. */
-static const char *
-standing_problem(const NodeStatus *node)
+static Problem *
+standing_problem(void)
 {
-	if (standing_joins_by_itself())
-		return node->problems[WORKER_CLUSTER];
 	switch (standing_published())
 	{
 		case STANDING_UNJOINED:
-			return "call store.rejoin(), or store.restore_as_new_cluster() to create a new cluster";
+			return problem_make(HEALTH_JOIN_REQUIRED,
+								"call store.rejoin(), or store.restore_as_new_cluster() to create a new cluster");
 		case STANDING_CATCHING_UP:
-			return "this node has not caught up with its cluster yet";
+			return problem_make(HEALTH_CATCHING_UP,
+								"this node has not caught up with its cluster yet");
 		case STANDING_RESETTING:
-			return "store.rejoin() has not finished";
+			return problem_make(HEALTH_REJOIN_UNFINISHED, "store.rejoin() has not finished");
 		default:
-			return "";
+			return NULL;
 	}
 }
 
 /* Return the problems there are, the most basic first: none of them may hide another. */
-const char *
-api_problem(const NodeStatus *node)
+List *
+api_problems(const StatusReading *reading)
 {
-	const char *stall = api_stall(node);
-	const char *lock = lock_conflict_problem();
-	const char *problems[] = {
-		node->problems[PROBLEM_FORK],
-		node->problems[WORKER_RAFT],
-		standing_problem(node),
-		node->problems[WORKER_LAUNCHER],
-		node->running ? "" : "the raft worker is not running",
-		stall ? stall : "",
-		lock ? lock : "",
-		node->problems[PROBLEM_DISK],
-		node->problems[WORKER_APPLY],
-		node->problems[WORKER_NOTIFY],
-		node->problems[PROBLEM_QUEUE],
-		node->problems[WORKER_COPY],
-		node->problems[PROBLEM_DIVERGENCE],
-		node->problems[PROBLEM_BLOAT],
-		node->problems[WORKER_ETCD],
-		endpoint_is_missing() ? "etcd clients are not served: store-etcd is not responding; see the server log" : "",
-		endpoint_refusal(),
-		release_problem(),
-		index_problem()
+	static const int later_sources[] = {
+		PROBLEM_DISK, WORKER_APPLY, WORKER_NOTIFY, PROBLEM_QUEUE, WORKER_COPY, PROBLEM_DIVERGENCE,
+		PROBLEM_BLOAT, WORKER_ETCD
 	};
-	StringInfoData text;
+	List	   *const *published = reading->problems;
+	List	   *problems = list_concat_copy(published[PROBLEM_FORK], published[WORKER_RAFT]);
 
-	initStringInfo(&text);
-	for (int i = 0; i < lengthof(problems); i++)
-	{
-		if (problems[i][0] != '\0')
-			appendStringInfo(&text, "%s%s", text.len > 0 ? "; " : "", problems[i]);
-	}
-	return text.data;
+	if (standing_joins_by_itself())
+		problems = list_concat(problems, published[WORKER_CLUSTER]);
+	else
+		problem_list_add(&problems, standing_problem());
+	problems = list_concat(problems, published[WORKER_LAUNCHER]);
+	if (!reading->node.running)
+		problem_list_add_message(&problems, HEALTH_RAFT_NOT_RUNNING, "the raft worker is not running");
+	problem_list_add(&problems, stall_problem(&reading->node));
+	problem_list_add_message(&problems, HEALTH_WORKER_BLOCKED, lock_conflict_problem());
+	for (int i = 0; i < lengthof(later_sources); i++)
+		problems = list_concat(problems, published[later_sources[i]]);
+	if (endpoint_is_missing())
+		problem_list_add_message(&problems, HEALTH_ETCD_DOWN,
+								 "etcd clients are not served: store-etcd is not responding; see the server log");
+	problem_list_add_message(&problems, HEALTH_ETCD_ROLE_REFUSED, endpoint_refusal());
+	problem_list_add_message(&problems, HEALTH_UPDATE_PENDING, release_problem());
+	return list_concat(problems, index_problems());
 }
 
 const char *
@@ -165,14 +163,12 @@ api_leader_name(const NodeStatus *node)
 Datum
 store_node_status(PG_FUNCTION_ARGS)
 {
-	NodeStatus *node = status_copy();
+	StatusReading *reading = status_copy_with_problems();
+	NodeStatus *node = &reading->node;
 	Row			row = {0};
 	uint64		committed = pg_atomic_read_u64(&progress->commit_index);
 	uint64		applied = pg_atomic_read_u64(&progress->applied_index);
-	bool		known;
-
-	/* A node may have lost who it was. */
-	known = node->running && node->node_id != 0 && !node->unjoined;
+	bool		known = api_identity_is_known(node);
 
 	row_put(&row, UUIDPGetDatum(&node->cluster_id), !known);
 	row_put(&row, Int64GetDatum((int64) node->node_id), !known);
@@ -186,7 +182,7 @@ store_node_status(PG_FUNCTION_ARGS)
 	row_put_bigint(&row, applied);
 	row_put_bigint(&row, pg_atomic_read_u64(&progress->resume_floor));
 	row_put_bigint(&row, committed > applied ? committed - applied : 0);
-	row_put_text(&row, api_problem(node));
+	row_put_text(&row, problem_list_message(api_problems(reading)));
 	row_put_bigint(&row, pg_atomic_read_u64(&progress->notified_index));
 	put_version(&row, status_version());
 	row_put_bool(&row, node->problems[PROBLEM_DIVERGENCE][0] != '\0' ||

@@ -11,11 +11,15 @@
 #include "common/store.h"
 #include "ipc/node_status.h"
 
-/* Return all that is wrong with this node, in words; empty: nothing. */
-extern const char *api_problem(const NodeStatus *node);
+/* Return the problems that store.status shows, the most basic first. */
+extern List *api_problems(const StatusReading *reading);
 
-/* Return what of it has come to a stand, which is one of these; NULL: nothing. */
-extern const char *api_stall(const NodeStatus *node);
+/* Tell whether cluster_id and node_id are valid.  A node may have lost who it was. */
+static inline bool
+api_identity_is_known(const NodeStatus *node)
+{
+	return node->running && node->node_id != 0 && !node->unjoined;
+}
 
 /* What is late by more than this is said to be. */
 #define API_MAX_LAG_MS	5000

@@ -48,6 +48,7 @@
 #include "utils/resowner.h"
 #include "utils/snapmgr.h"
 
+STORE_FUNCTION(store_tables_are_intact);
 STORE_FUNCTION(store_verify);
 STORE_FUNCTION(store_raft_digest);
 
@@ -303,6 +304,20 @@ store_raft_digest(PG_FUNCTION_ARGS)
 	row_put_bigint(&row, digests.n_misfits);
 	row_put_bool(&row, digests.adds_up);
 	return row_return(fcinfo, &row);
+}
+
+/* Check this node alone, which needs no quorum. */
+Datum
+store_tables_are_intact(PG_FUNCTION_ARGS)
+{
+	TableDigests digests;
+
+	policy_check_superuser("store_internal.tables_are_intact()");
+	api_check_member("store_internal.tables_are_intact()");
+	(void) cluster_await_running();
+	digest_tables(pg_atomic_read_u64(&progress->applied_index),
+				  pg_atomic_read_u64(&progress->floor), &digests);
+	PG_RETURN_BOOL(digests.adds_up && !digests.has_gap && digests.n_misfits == 0);
 }
 
 typedef struct Verdict
@@ -623,7 +638,8 @@ store_verify(PG_FUNCTION_ARGS)
 	for (uint32 i = 0; i < verification->n_verdicts; i++)
 	{
 		if (verification->node->detached && verification->verdicts[i].answered)
-			add_problem(&verification->verdicts[i], api_problem(verification->node));
+			add_problem(&verification->verdicts[i],
+						problem_list_message(api_problems(status_copy_with_problems())));
 		put_verdict(fcinfo, verification, &verification->verdicts[i]);
 	}
 	return (Datum) 0;

@@ -187,13 +187,14 @@ discovery_tend(const struct raft *node, const struct raft_update *update,
 	return leader && moved && is_reached_by_enough();
 }
 
-const char *
+Problem *
 discovery_problem(void)
 {
 	if (discovery.n_rounds <= PATIENT_ROUNDS)
 		return NULL;
-	return psprintf("the members cannot reach this node at \"%s\" (store.advertise) and still use its former address",
-					discovery.address);
+	return problem_make(HEALTH_ADDRESS_UNREACHABLE,
+						psprintf("the members cannot reach this node at \"%s\" (store.advertise) and still use its former address",
+								 discovery.address));
 }
 
 /* Return when to come again.  Under a leader there are heartbeats to wake us. */

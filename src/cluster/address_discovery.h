@@ -11,6 +11,7 @@
 #define STORE_ADDRESS_DISCOVERY_H
 
 #include "common/store.h"
+#include "common/problem.h"
 #include "protocol/peer_message.h"
 #include "raft/raft.h"
 #include "transport/transport.h"
@@ -37,7 +38,7 @@ extern bool discovery_received(uint64 from, const char *conninfo);
 extern void discovery_answered(uint64 from, const char *conninfo);
 
 /* Say that this node's new address does not work (palloc'd); NULL if it does. */
-extern const char *discovery_problem(void);
+extern Problem *discovery_problem(void);
 
 /*
  * Close the connections to those that are no members any more, some time after the

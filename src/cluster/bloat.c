@@ -123,7 +123,7 @@ charge_holders(void)
 {
 	uint64		limit = store_max_bloat < 0 ? PG_UINT64_MAX : (uint64) store_max_bloat * 1024;
 	Holder	   *found = MemoryContextAlloc(TopMemoryContext, SPI_processed * sizeof(Holder));
-	const char *problem = NULL;
+	Problem    *problem = NULL;
 	uint64		worst = 0;
 
 	is_watching = false;
@@ -144,12 +144,12 @@ charge_holders(void)
 		if (bytes > worst && (bytes > limit / 2 || (bytes > REPORT_BYTES && age_ms > REPORT_MS)))
 		{
 			worst = bytes;
-			problem = describe(i, bytes, age_ms);
+			problem = problem_make(HEALTH_VACUUM_BLOCKED, describe(i, bytes, age_ms));
 		}
 		is_watching = is_watching || bytes > 0;
 		found[i] = holder;
 	}
-	status_set_problem(PROBLEM_BLOAT, problem);
+	status_publish_problem(PROBLEM_BLOAT, problem);
 	if (holders != NULL)
 		pfree(holders);
 	holders = found;

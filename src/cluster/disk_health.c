@@ -234,19 +234,20 @@ majority_has_room(const struct raft *node, uint64 now_ms, uint64 silent_ms, uint
 static void
 publish_verdict(SpaceVerdict verdict)
 {
-	static const char *const problems[] = {
-		[SPACE_ENOUGH] = "",
-		[SPACE_LOW] = "this node is short of disk space and accepts only deletes: see store.stat_disk",
-		[SPACE_CLOSED] = "too few members have disk space, so the cluster accepts only deletes: see store.stat_disk on each"
-	};
-
 	static int	published = -1;
 
 	if (published == (int) verdict)
 		return;
 	published = (int) verdict;
 	pg_atomic_write_u32(&progress->disk_space, verdict);
-	status_set_problem(PROBLEM_DISK, problems[verdict]);
+	if (verdict == SPACE_LOW)
+		status_set_problem(PROBLEM_DISK, HEALTH_DISK_FULL,
+						   "this node is short of disk space and accepts only deletes: see store.stat_disk");
+	else if (verdict == SPACE_CLOSED)
+		status_set_problem(PROBLEM_DISK, HEALTH_CLUSTER_DISK_FULL,
+						   "too few members have disk space, so the cluster accepts only deletes: see store.stat_disk on each");
+	else
+		status_clear_problem(PROBLEM_DISK);
 }
 
 static bool

@@ -295,13 +295,14 @@ divergence_tend(bool leader, uint64 applied_index, uint64 now_ms)
 	return divergence.outvoted_at;
 }
 
-const char *
-divergence_problem(bool *undecided)
+Problem *
+divergence_problem(void)
 {
 	const Membership *membership = configuration_current();
 	StringInfoData text;
+	List	   *members = NIL;
+	bool		undecided = false;
 
-	*undecided = false;
 	initStringInfo(&text);
 	for (uint32 i = 0; i < membership->n_members; i++)
 	{
@@ -309,14 +310,18 @@ divergence_problem(bool *undecided)
 
 		if (notes->differs_at == 0)
 			continue;
-		*undecided |= !notes->outvoted;
+		members = lappend(members, pstrdup(membership->members[i].name));
+		undecided |= !notes->outvoted;
 		appendStringInfo(&text, "%sthe state of member \"%s\" differs from that of %s since index "
 						 UINT64_FORMAT " or before",
 						 text.len > 0 ? "; " : "", membership->members[i].name,
 						 notes->outvoted ? "a majority of the voters" : "this node",
 						 notes->differs_at);
 	}
-	if (*undecided)
+	if (members == NIL)
+		return NULL;
+	if (undecided)
 		appendStringInfoString(&text, "; no majority agrees on one state: see store.verify()");
-	return text.len > 0 ? text.data : NULL;
+	return problem_of_members(undecided ? HEALTH_DIVERGENCE_UNDECIDED : HEALTH_MEMBER_DIVERGED,
+							  members, text.data);
 }

@@ -28,6 +28,7 @@
 #define STORE_DIVERGENCE_H
 
 #include "common/store.h"
+#include "common/problem.h"
 #include "protocol/peer_message.h"
 #include "transport/transport.h"
 
@@ -41,9 +42,9 @@ extern void divergence_received(const Message *message, uint64 leader);
 extern uint64 divergence_tend(bool leader, uint64 applied_index, uint64 now_ms);
 
 /*
- * Return the members that differ, in a sentence, or NULL (palloc'd).
- * *undecided: there is no majority, so what this node has may be wrong, too.
+ * Return the members that differ, as a problem, or NULL.
+ * It is critical if there is no majority: what this node has may be wrong, too.
  */
-extern const char *divergence_problem(bool *undecided);
+extern Problem *divergence_problem(void);
 
 #endif							/* STORE_DIVERGENCE_H */

@@ -393,7 +393,7 @@ found_cluster(const FormerMember *former, uint64 applied)
 			 errdetail("The log ended at entry " UINT64_FORMAT " and was applied up to " UINT64_FORMAT "; revisions continue after "
 					   UINT64_FORMAT ".",
 					   former->last_index, applied, next->base_index)));
-	status_set_problem(PROBLEM_FORK, NULL);
+	status_clear_problem(PROBLEM_FORK);
 	answer.index = next->base_index;
 	answer.data = add_history_loss(describe_loss(former, applied), history_damage);
 	if (is_corrupt)

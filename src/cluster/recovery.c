@@ -24,6 +24,7 @@
 #include "ipc/read_index.h"
 #include "ipc/request.h"
 #include "replication/configuration.h"
+#include "replication/detach_reason.h"
 #include "replication/incarnation.h"
 #include "storage/ipc.h"
 #include "utils/memutils.h"
@@ -42,20 +43,11 @@
 	" or store.restore_as_new_cluster() to create a new cluster from its data." \
 	" If no member is serving, run \"storectl recover\"."
 
-/* What raft_state says of a member that was removed, in place of a reason. */
-#define REMOVED_MARK	"it was removed from its cluster"
-
-/* And how the reason begins of one whose state differs. */
-#define DIVERGED_MARK	"its state differs"
-
-/* Of one that found entries missing or damaged while it ran. */
-#define DAMAGED_MARK	"its Raft log is damaged"
-
 static struct
 {
 	FormerMember former;
 	Membership	membership;
-	const char *reason;
+	Problem		reason;
 }			detached;
 
 static bool
@@ -149,14 +141,14 @@ keep_identity(const QueuedRecord *record)
 	{
 		request_refuse(&record->request, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 					   "cannot keep the identity of a member whose Raft log is corrupt",
-					   psprintf("Reason: %s.", detached.reason), SHUT_OUT_HINT);
+					   psprintf("Reason: %s.", detached.reason.message), SHUT_OUT_HINT);
 		return;
 	}
 	if (is_shut_out(state) && !is_resumable(state))
 	{
 		request_refuse(&record->request, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 					   "cannot keep the identity of a fenced member",
-					   psprintf("Reason: %s.", detached.reason), SHUT_OUT_HINT);
+					   psprintf("Reason: %s.", detached.reason.message), SHUT_OUT_HINT);
 		return;
 	}
 	if (!request_claim(&record->request))
@@ -197,7 +189,7 @@ give_up_cluster(const QueuedRecord *record, const pg_uuid_t *cluster_id)
 	if (detached.former.damage == NULL)
 		request_refuse(&record->request, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 					   "cannot recover from a detached node",
-					   psprintf("Reason: %s.", detached.reason),
+					   psprintf("Reason: %s.", detached.reason.message),
 					   "\"storectl recover\" compares the members, and shows what each choice loses.");
 	else if (state->node_id != 0 && !is_cluster(record, cluster_id, state))
 		return;
@@ -265,10 +257,23 @@ serve_detached(const QueuedRecord *record)
 			if (record->request.sequence != 0)
 				request_refuse(&record->request, ERRCODE_STORE_UNAVAILABLE,
 							   "this node is detached from its cluster",
-							   psprintf("Nothing was written. Reason: %s.", detached.reason),
+							   psprintf("Nothing was written. Reason: %s.", detached.reason.message),
 							   "See store.status and the server log; store.rejoin() rebuilds this member. Set store.read_consistency to local to read its stale data.");
 			break;
 	}
+}
+
+/* Call this before status_publish(), so that no reader sees a detached node without a reason. */
+static void
+publish_reason(void)
+{
+	Problem		problem = detached.reason;
+
+	problem.message = psprintf("this node is detached: %s", problem.message);
+	if (is_unjoined())
+		status_set_problem(WORKER_RAFT, HEALTH_UNJOINED, "this node has not joined a cluster");
+	else
+		status_publish_problem(WORKER_RAFT, &problem);
 }
 
 static void
@@ -290,11 +295,10 @@ publish_detached(void)
 	status->n_members = membership->n_members;
 	for (uint32 i = 0; i < membership->n_members; i++)
 		status->members[i].member = membership->members[i];
+	publish_reason();
 	status_publish(status);
-	status_set_divergence(NULL, false);
+	status_clear_problem(PROBLEM_DIVERGENCE);
 	status_set_version(membership->version);
-	status_set_problem(WORKER_RAFT, is_unjoined() ? "this node has not joined a cluster" :
-					   psprintf("this node is detached: %s", detached.reason));
 	pg_atomic_write_u64(&progress->last_index, detached.former.last_index);
 	pfree(status);
 }
@@ -349,14 +353,14 @@ serve_until_decided(void)
 }
 
 void
-recovery_run_detached(const char *reason, const char *damage)
+recovery_run_detached(const Problem *reason, const char *damage)
 {
 	const FormerMember *former = &detached.former;
 
 	look_at_former(damage);
-	detached.reason = reason;
 	if (former->damage != NULL)
-		detached.reason = psprintf(DAMAGED_MARK ": %s", former->damage);
+		reason = problem_make(HEALTH_LOG_DAMAGED, psprintf(DAMAGED_MARK ": %s", former->damage));
+	detached.reason = *reason;
 	pg_atomic_write_u32(&progress->divergence,
 						has_diverged(&former->state) ? DIVERGENCE_FOUND : DIVERGENCE_NONE);
 	pg_atomic_write_u32(&progress->standing, standing_of(&former->state));
@@ -372,7 +376,7 @@ recovery_run_detached(const char *reason, const char *damage)
 	if (detached.membership.n_members > 1)
 		marker_set(MARKER_MEMBER, true);
 	ereport(WARNING,
-			(errmsg("this node is detached from its cluster: %s", detached.reason),
+			(errmsg("this node is detached from its cluster: %s", detached.reason.message),
 			 errdetail("A member with outdated or missing data could cause the loss of acknowledged writes."),
 			 errhint("%s", former->damage != NULL || is_shut_out(&former->state) ?
 					 SHUT_OUT_HINT : VERBS_HINT)));
@@ -384,13 +388,13 @@ recovery_run_detached(const char *reason, const char *damage)
  * ------------------------------------------------------------------------
  */
 
-const char *
+const Problem *
 recovery_begin_start(RaftState *state)
 {
-	const char *problem;
+	const Problem *problem;
 
 	if (is_shut_out(state) && !recovery_was_removed(state))
-		return state->shut_out;
+		return detach_reason_decode(state->shut_out);
 	problem = server_identity_difference(&state->home);
 	if (problem != NULL)
 		return problem;
@@ -433,7 +437,7 @@ void
 recovery_stop_forked(uint64 leader)
 {
 	save_reason("noting that the log has forked",
-				psprintf("its Raft log has forked from that of the leader \"%s\"",
+				psprintf(FORKED_MARK " from that of the leader \"%s\"",
 						 configuration_name(leader)));
 	proc_exit(1);
 }
@@ -588,7 +592,7 @@ detach(const QueuedRecord *record, const RecoverRequest *request)
 
 	/* The reason replaces the standing, so only a full member may resume. */
 	if (state->shut_out[0] != '\0')
-		reason = psprintf("%s, and %s", reason, state->shut_out);
+		reason = psprintf("%s" EARLIER_REASON_MARK "%s", reason, state->shut_out);
 	save_reason("detaching this member", pnstrdup(reason, pg_mbcliplen(reason, strlen(reason),
 																	   SHUT_OUT_SIZE - 1)));
 	status_set_stopped();
@@ -638,7 +642,8 @@ recovery_serve(const QueuedRecord *record, const struct raft_update *update)
 	 */
 	MemoryContextSwitchTo(TopMemoryContext);
 	look_at_former(NULL);
-	detached.reason = is_alone ? "a new cluster is being created from its data" :
+	detached.reason.code = HEALTH_FOUNDING;
+	detached.reason.message = is_alone ? "a new cluster is being created from its data" :
 		"recovery from quorum loss was requested";
 	founding_begin(record);
 	raft_queue_release();

@@ -23,6 +23,7 @@
 
 #include "common/store.h"
 #include "common/compat.h"
+#include "common/problem.h"
 #include "ipc/raft_queue.h"
 #include "storage/log_store.h"
 #include "protocol/peer_message.h"
@@ -40,14 +41,14 @@
  * the others have not shut it out.  In a transaction, of the raft worker.
  * Returns NULL, or why not (palloc'd).
  */
-extern const char *recovery_begin_start(RaftState *state);
+extern const Problem *recovery_begin_start(RaftState *state);
 
 /*
  * Serve as a detached node, until the extension is dropped or an operator
  * decides.  Called by the raft worker instead of its loop.  damage: what of the
  * stored state cannot be read or contradicts itself (worker_try()), or NULL.
  */
-pg_noreturn extern void recovery_run_detached(const char *reason, const char *damage);
+pg_noreturn extern void recovery_run_detached(const Problem *reason, const char *damage);
 
 /*
  * Leave the cluster, because the member refuses this start for good: note it durably,

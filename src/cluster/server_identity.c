@@ -57,25 +57,29 @@ server_identity_here(ServerIdentity *here)
  * Return the most telling difference: of a template before the rest, for the
  * server is the same then.
  */
-char *
+Problem *
 server_identity_difference(const ServerIdentity *stored)
 {
 	ServerIdentity here;
 
 	server_identity_here(&here);
 	if (here.system_identifier != stored->system_identifier)
-		return psprintf("it last ran on the server with system identifier " UINT64_FORMAT
-						", and this is " UINT64_FORMAT,
-						stored->system_identifier, here.system_identifier);
+		return problem_make(HEALTH_SERVER_CHANGED,
+							psprintf("it last ran on the server with system identifier " UINT64_FORMAT
+									 ", and this is " UINT64_FORMAT,
+									 stored->system_identifier, here.system_identifier));
 	if (here.database != stored->database)
-		return psprintf("it last ran in the database with OID %u, and this is a copy with OID %u",
-						stored->database, here.database);
+		return problem_make(HEALTH_SERVER_CHANGED,
+							psprintf("it last ran in the database with OID %u, and this is a copy with OID %u",
+									 stored->database, here.database));
 	if (here.timeline != stored->timeline)
-		return psprintf("it last ran on timeline %u, and this server is on timeline %u:"
-						" restored from a backup, or promoted from a standby",
-						stored->timeline, here.timeline);
+		return problem_make(HEALTH_SERVER_CHANGED,
+							psprintf("it last ran on timeline %u, and this server is on timeline %u:"
+									 " restored from a backup, or promoted from a standby",
+									 stored->timeline, here.timeline));
 	if (strcmp(here.place, stored->place) != 0)
-		return pstrdup("its data directory was copied or restored from a backup since it last ran");
+		return problem_make(HEALTH_DATA_DIRECTORY_COPIED,
+							"its data directory was copied or restored from a backup since it last ran");
 	return NULL;
 }
 

@@ -29,6 +29,7 @@
 #define STORE_SERVER_IDENTITY_H
 
 #include "common/store.h"
+#include "common/problem.h"
 #include "storage/log_store.h"
 
 /* Find out what this server is.  ERROR during recovery, or if pg_control is gone. */
@@ -38,7 +39,7 @@ extern void server_identity_here(ServerIdentity *here);
  * Compare: NULL if the stored identity is that of this server; else what differs
  * (palloc'd), to follow "this node is detached: ".
  */
-extern char *server_identity_difference(const ServerIdentity *stored);
+extern Problem *server_identity_difference(const ServerIdentity *stored);
 
 /*
  * Return the number for the start after this one: counted in the upper bits, and with a

@@ -140,7 +140,7 @@ standing_reset(const Membership *former, const RequestId *request)
 	worker_commit();
 
 	ereport(LOG, (errmsg("this node has discarded its data and identity")));
-	status_set_problem(PROBLEM_FORK, NULL);
+	status_clear_problem(PROBLEM_FORK);
 	status_set_stopped();
 	if (request != NULL)
 		request_answer(request, &answer);

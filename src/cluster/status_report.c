@@ -85,17 +85,20 @@ status_report_members(const struct raft *node, NodeStatus *status)
 }
 
 /* Return why this node cannot do what it should, NULL if it can. */
-static const char *
+static Problem *
 find_problem(raft_id leader, bool removed)
 {
 	const Membership *membership = configuration_current();
 
 	if (removed)
-		return "this node was removed from its cluster: call store.rejoin() to join again, or run DROP EXTENSION store";
+		return problem_make(HEALTH_REMOVED,
+							"this node was removed from its cluster: call store.rejoin() to join again, or run DROP EXTENSION store");
 	if (!enableFsync)
-		return "fsync is off: a crash might lose acknowledged writes";
+		return problem_of_object(HEALTH_UNSAFE_SETTING, "fsync",
+								 "fsync is off: a crash might lose acknowledged writes");
 	if (!fullPageWrites)
-		return "full_page_writes is off: a crash may corrupt the store";
+		return problem_of_object(HEALTH_UNSAFE_SETTING, "full_page_writes",
+								 "full_page_writes is off: a crash may corrupt the store");
 	for (uint32 i = 0; i < membership->n_members && leader != this_node.id; i++)
 	{
 		const Member *member = &membership->members[i];
@@ -104,14 +107,17 @@ find_problem(raft_id leader, bool removed)
 		if (member->id == this_node.id || (leader != 0 && leader != member->id))
 			continue;
 		if (error[0] != '\0')
-			return psprintf("%smessages to %s \"%s\" are refused or lost: %s",
-							leader == 0 ? "no leader is known; " : "",
-							leader == 0 ? "member" : "leader",
-							member->name, error);
+			return problem_of_members(leader == 0 ? HEALTH_NO_LEADER : HEALTH_LEADER_UNREACHABLE,
+									  list_make1(pstrdup(member->name)),
+									  psprintf("%smessages to %s \"%s\" are refused or lost: %s",
+											   leader == 0 ? "no leader is known; " : "",
+											   leader == 0 ? "member" : "leader",
+											   member->name, error));
 	}
 	if (leader == 0 && !callers_address_is_confirmed())
-		return "no leader is known; no member has reached this node at its address since the server started";
-	return leader == 0 ? "no leader is known" : discovery_problem();
+		return problem_make(HEALTH_NO_LEADER,
+							"no leader is known; no member has reached this node at its address since the server started");
+	return leader == 0 ? problem_make(HEALTH_NO_LEADER, "no leader is known") : discovery_problem();
 }
 
 void
@@ -119,14 +125,11 @@ status_report_problems(raft_id leader, bool removed, uint64 now_ms)
 {
 	CopyRequest request;
 	uint64		delay_ms;
-	const char *differing;
-	bool		undecided;
 
 	/* What went wrong with a copy is no problem once we can do without. */
 	if (!copy_is_wanted(&request, now_ms,
 						COPY_REQUEST_BEATS * store_heartbeat_interval, &delay_ms))
-		status_set_problem(WORKER_COPY, NULL);
-	differing = divergence_problem(&undecided);
-	status_set_divergence(differing, undecided);
-	status_set_problem(WORKER_RAFT, find_problem(leader, removed));
+		status_clear_problem(WORKER_COPY);
+	status_publish_problem(PROBLEM_DIVERGENCE, divergence_problem());
+	status_publish_problem(WORKER_RAFT, find_problem(leader, removed));
 }

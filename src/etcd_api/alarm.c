@@ -14,6 +14,7 @@
 #include "api/api.h"
 #include "etcd_api/methods.h"
 
+#include "access/xact.h"
 #include "api/write.h"
 #include "etcd_api/auth.h"
 #include "storage/cluster_data.h"
@@ -94,7 +95,9 @@ add_record(void *arg, Bytes name, Bytes value)
 static List *
 raised_alarms(void)
 {
-	Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());
+	/* store.health() is parallel safe, and a parallel query cannot take a new snapshot. */
+	Snapshot	snapshot = RegisterSnapshot(IsInParallelMode() ? GetActiveSnapshot() :
+											GetLatestSnapshot());
 	List	   *alarms = NIL;
 
 	cluster_data_scan(snapshot, SECTION, add_record, &alarms);

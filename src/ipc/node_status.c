@@ -20,6 +20,13 @@
 #include "storage/lwlock.h"
 #include "storage/proc.h"
 
+/* The result of problem_list_pack().  It is not part of NodeStatus, which requests copy. */
+typedef struct PackedProblems
+{
+	int			length;
+	char		data[24 * 1024];
+} PackedProblems;
+
 typedef struct StatusShared
 {
 	/* procno + 1 of each worker; 0: not there */
@@ -30,6 +37,7 @@ typedef struct StatusShared
 
 	/* under node_lock */
 	NodeStatus	node;
+	PackedProblems problems[N_PROBLEMS];
 	StoppedIndex stopped_indexes[MAX_STOPPED_INDEXES];
 	uint32		n_stopped_indexes;	/* ever; the newest replace the oldest */
 } StatusShared;
@@ -234,27 +242,51 @@ status_set_stopped(void)
 }
 
 void
-status_set_problem(int which, const char *problem)
+status_publish_problems(int which, const List *problems)
 {
-	char	   *to = shared->node.problems[which];
-	Size		size = sizeof(shared->node.problems[which]);
-
-	if (problem == NULL)
-		problem = "";
+	PackedProblems *to = &shared->problems[which];
+	StringInfoData packed;
 
 	/* Each has one writer, so a look without the lock is safe. */
-	if (strncmp(to, problem, size - 1) == 0)
+	if (problems == NIL && to->length == 0)
 		return;
-	LWLockAcquire(node_lock, LW_EXCLUSIVE);
-	strlcpy(to, problem, pg_mbcliplen(problem, strlen(problem), size - 1) + 1);
-	LWLockRelease(node_lock);
+	initStringInfo(&packed);
+	problem_list_pack(problems, sizeof(to->data), &packed);
+	if (packed.len != to->length || memcmp(packed.data, to->data, packed.len) != 0)
+	{
+		char	   *text = problem_list_message(problems);
+
+		LWLockAcquire(node_lock, LW_EXCLUSIVE);
+		memcpy(to->data, packed.data, packed.len);
+		to->length = packed.len;
+		strlcpy(shared->node.problems[which], text,
+				pg_mbcliplen(text, strlen(text), PROBLEM_MESSAGE_SIZE - 1) + 1);
+		LWLockRelease(node_lock);
+		pfree(text);
+	}
+	pfree(packed.data);
 }
 
 void
-status_set_divergence(const char *problem, bool undecided)
+status_publish_problem(int which, Problem *problem)
 {
-	shared->node.undecided = undecided;
-	status_set_problem(PROBLEM_DIVERGENCE, problem);
+	List	   *problems = NIL;
+
+	problem_list_add(&problems, problem);
+	status_publish_problems(which, problems);
+	list_free(problems);
+}
+
+void
+status_set_problem(int which, ProblemCode code, const char *message)
+{
+	status_publish_problem(which, &(Problem) {.code = code, .message = message});
+}
+
+void
+status_clear_problem(int which)
+{
+	status_publish_problems(which, NIL);
 }
 
 void
@@ -314,6 +346,30 @@ status_copy(void)
 
 	status_read(node);
 	return node;
+}
+
+StatusReading *
+status_copy_with_problems(void)
+{
+	StatusReading *reading = palloc(sizeof(StatusReading));
+
+	LWLockAcquire(node_lock, LW_SHARED);
+	reading->node = shared->node;
+	for (int i = 0; i < N_PROBLEMS; i++)
+		reading->problems[i] = problem_list_unpack(shared->problems[i].data,
+												   shared->problems[i].length);
+	LWLockRelease(node_lock);
+	return reading;
+}
+
+uint32
+status_count_voters(const NodeStatus *node)
+{
+	uint32		n_voters = 0;
+
+	for (uint32 i = 0; i < node->n_members; i++)
+		n_voters += node->members[i].member.role == RAFT_VOTER;
+	return n_voters;
 }
 
 uint8

@@ -14,6 +14,7 @@
 #ifndef STORE_NODE_STATUS_H
 #define STORE_NODE_STATUS_H
 
+#include "common/problem.h"
 #include "common/shared_memory.h"
 #include "common/stats.h"
 #include "protocol/member_list.h"
@@ -87,8 +88,7 @@ typedef struct MemberStatus
 
 typedef struct NodeStatus
 {
-	char		problems[N_PROBLEMS][512];	/* empty: none */
-	bool		undecided;		/* no majority says who of those that differ is right */
+	char		problems[N_PROBLEMS][PROBLEM_MESSAGE_SIZE];	/* the messages; empty: none */
 
 	/* the raft worker publishes what follows */
 	bool		running;		/* the raft worker has its state loaded */
@@ -109,6 +109,13 @@ typedef struct NodeStatus
 	uint32		n_members;
 	MemberStatus members[RAFT_MAX_MEMBERS];
 } NodeStatus;
+
+/* The status and the published problems at one moment. */
+typedef struct StatusReading
+{
+	NodeStatus	node;
+	List	   *problems[N_PROBLEMS];	/* of Problem */
+} StatusReading;
 
 /* See disk_health.h. */
 typedef enum SpaceVerdict
@@ -376,11 +383,11 @@ extern void status_measure_lag(void);
 extern void status_publish(const NodeStatus *node);
 extern void status_set_stopped(void);
 
-/* Set a problem; NULL or empty: there is none (any more). */
-extern void status_set_problem(int which, const char *problem);
-
-/* Name the members that differ, as of divergence_problem(); the raft worker. */
-extern void status_set_divergence(const char *problem, bool undecided);
+/* Replace the problems of one source: by a list, by one or NULL, by a plain one, or by none. */
+extern void status_publish_problems(int which, const List *problems);
+extern void status_publish_problem(int which, Problem *problem);
+extern void status_set_problem(int which, ProblemCode code, const char *message);
+extern void status_clear_problem(int which);
 
 /*
  * Indexes of users that are out of service: the newest that this server knows
@@ -411,6 +418,9 @@ extern void status_set_version(uint8 version);
 /* Copy the status; n_members entries of members are filled. status_copy() returns a new one. */
 extern void status_read(NodeStatus *node);
 extern NodeStatus *status_copy(void);
+extern StatusReading *status_copy_with_problems(void);
+
+extern uint32 status_count_voters(const NodeStatus *node);
 
 /* Tell whether this node is the leader, as far as it knows. */
 extern bool status_is_leader(void);

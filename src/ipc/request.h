@@ -98,10 +98,6 @@ typedef enum RecoverVerb
 	RECOVER_YIELD				/* the same for a lone member; reset it if it is empty */
 } RecoverVerb;
 
-/* Reasons that store.keep_identity() overrules.  They are stored: do not reword. */
-#define DETACHED_BY_OPERATOR	"an administrator has detached it"
-#define DETACHED_AS_CLONE		"it is a clone: its original runs at the address of the member"
-
 typedef struct RecoverRequest
 {
 	RecoverVerb verb;

@@ -14,6 +14,7 @@
 #include "protocol/jsonb_validate.h"
 #include "protocol/peer_message.h"
 #include "protocol/peer_message.h"
+#include "replication/detach_reason.h"
 #include "replication/incarnation.h"
 #include "ipc/node_status.h"
 
@@ -91,8 +92,7 @@ refuse_stranger(const MessageHeader *header, Refusal *refusal)
 
 	if (status_has_replaced(&header->origin.cluster_id, &successor))
 		return refuse(refusal, STAT_REFUSED_SHUT_OUT,
-					  psprintf("its cluster was replaced by the recovered cluster %s",
-							   cluster_id_text(&successor)), NULL);
+					  psprintf(REPLACED_MARK "%s", cluster_id_text(&successor)), NULL);
 	return refuse(refusal, STAT_REFUSED_FOREIGN,
 				  psprintf("this node is not member " UINT64_FORMAT " of that cluster, or is detached",
 						   header->to), NULL);

@@ -99,17 +99,19 @@ role_and_members(Oid role)
 
 /* Append the members of a role.  BYPASSRLS declares that a member may read everything. */
 static void
-append_members(StringInfo report, Oid role)
+append_members(StringInfo report, List **names, Oid role)
 {
 	List	   *roles = role_and_members(role);
 	ListCell   *lc;
 
 	for_each_from(lc, roles, 1)
 	{
-		const char *name = GetUserNameFromId(lfirst_oid(lc), true);
+		char	   *name = GetUserNameFromId(lfirst_oid(lc), true);
 
-		if (name == NULL || has_bypassrls_privilege(lfirst_oid(lc)) ||
-			report->len > MAX_REPORT_BYTES)
+		if (name == NULL || has_bypassrls_privilege(lfirst_oid(lc)))
+			continue;
+		*names = lappend(*names, name);
+		if (report->len > MAX_REPORT_BYTES)
 			continue;
 		appendStringInfo(report, "%s\"%s\" (%s)", report->len > 0 ? ", " : "", name,
 						 GetUserNameFromId(role, false));
@@ -118,7 +120,7 @@ append_members(StringInfo report, Oid role)
 	}
 }
 
-const char *
+Problem *
 row_security_gaps_report(void)
 {
 	static const Oid roles[] = {
@@ -126,12 +128,14 @@ row_security_gaps_report(void)
 		ROLE_PG_EXECUTE_SERVER_PROGRAM
 	};
 	StringInfoData report;
+	List	   *names = NIL;
 
 	initStringInfo(&report);
 	for (int i = 0; i < lengthof(roles); i++)
-		append_members(&report, roles[i]);
+		append_members(&report, &names, roles[i]);
 	if (report.len == 0)
 		return NULL;
-	return psprintf("roles can read statistics or files of the store despite row security: %s",
-					report.data);
+	return problem_of_objects(HEALTH_ROW_SECURITY_GAP, names,
+							  psprintf("roles can read statistics or files of the store despite row security: %s",
+									   report.data));
 }

@@ -14,10 +14,11 @@
 #define STORE_ROW_SECURITY_GAPS_H
 
 #include "common/store.h"
+#include "common/problem.h"
 
 extern void row_security_gaps_init(void);
 
-/* Return a message that names those roles, or NULL.  Requires a transaction. */
-extern const char *row_security_gaps_report(void);
+/* Return a problem that names those roles, or NULL.  Requires a transaction. */
+extern Problem *row_security_gaps_report(void);
 
 #endif							/* STORE_ROW_SECURITY_GAPS_H */

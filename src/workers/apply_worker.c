@@ -171,7 +171,7 @@ report_too_new(const LogEntry *entry)
 	snprintf(problem, sizeof(problem),
 			 "log entry " UINT64_FORMAT " is of version %d, and this server applies up to version %d: upgrade the extension's library and restart the server",
 			 entry->index, command_version(entry->data, entry->length), COMMAND_VERSION);
-	status_set_problem(WORKER_APPLY, problem);
+	status_set_problem(WORKER_APPLY, HEALTH_LIBRARY_TOO_OLD, problem);
 	if (worker.too_new == entry->index)
 		return;
 	worker.too_new = entry->index;
@@ -458,7 +458,7 @@ apply_batch(void)
 	stats_add_time(STAT_TIME_APPLY, apply_time);
 	worker.applied = worker.entries[n - 1].index;
 	worker.applied_term = worker.entries[n - 1].term;
-	status_set_problem(WORKER_APPLY, NULL);
+	status_clear_problem(WORKER_APPLY);
 	publish(state_machine_changes());
 	MemoryContextReset(worker.batch_context);
 	return true;
@@ -547,7 +547,7 @@ start_from(const Opening *opening)
 static void
 stay_out(const char *loss)
 {
-	status_set_problem(WORKER_APPLY, loss);
+	status_set_problem(WORKER_APPLY, HEALTH_ROWS_LOST, loss);
 	ereport(WARNING, (errcode(ERRCODE_DATA_CORRUPTED), errmsg_internal("%s", loss)));
 	pg_atomic_write_u32(&progress->lost, LOST_ROWS);
 	for (;;)
@@ -588,7 +588,7 @@ report_failure(int code, Datum arg)
 			 "the apply worker failed after index " UINT64_FORMAT " and is retrying; see the "
 			 "server log",
 			 worker.applied);
-	status_set_problem(WORKER_APPLY, problem);
+	status_set_problem(WORKER_APPLY, HEALTH_APPLY_FAILED, problem);
 }
 
 void

@@ -382,7 +382,7 @@ report_failure(const char *peer)
 									   "%s%s%s",
 			 peer, error->message, error->detail ? ": " : "",
 			 error->detail ? error->detail : "");
-	status_set_problem(WORKER_COPY, problem);
+	status_set_problem(WORKER_COPY, HEALTH_SNAPSHOT_FAILED, problem);
 	copy_failed(monotonic_ms());
 }
 
@@ -442,7 +442,7 @@ store_copy_main(Datum arg)
 
 	worker.wanted_index = request.at_least;
 	attempt(node, &request);
-	status_set_problem(WORKER_COPY, NULL);
+	status_clear_problem(WORKER_COPY);
 	ereport(LOG,
 			(errmsg("installed a Raft snapshot at index " UINT64_FORMAT,
 					worker.state.index),

@@ -178,11 +178,11 @@ receive_problems(void)
 		if (problem[0] != '\0')
 		{
 			problem_until = 0;
-			status_set_problem(WORKER_ETCD,
+			status_set_problem(WORKER_ETCD, HEALTH_ETCD_RELOAD_FAILED,
 							   psprintf(ETCD_PROGRAM " keeps its previous configuration: %s", problem));
 		}
 		else if (problem_until == 0)
-			status_set_problem(WORKER_ETCD, NULL);
+			status_clear_problem(WORKER_ETCD);
 	}
 }
 
@@ -273,7 +273,7 @@ has_ended(void)
 	child = 0;
 	ereport(LOG, (errmsg(ETCD_PROGRAM " has ended: %s", wait_result_to_str(status)),
 				  errdetail("It will be restarted.")));
-	status_set_problem(WORKER_ETCD,
+	status_set_problem(WORKER_ETCD, HEALTH_ETCD_RESTARTED,
 					   psprintf(ETCD_PROGRAM ", which serves etcd clients, exited and is "
 											 "restarting: %s",
 								wait_result_to_str(status)));
@@ -333,10 +333,10 @@ store_etcd_main(Datum arg)
 		if (problem_until != 0 && monotonic_ms() >= problem_until)
 		{
 			problem_until = 0;
-			status_set_problem(WORKER_ETCD, NULL);
+			status_clear_problem(WORKER_ETCD);
 		}
 		MemoryContextReset(context);
 		worker_sleep(CHECK_MS);
 	}
-	status_set_problem(WORKER_ETCD, NULL);
+	status_clear_problem(WORKER_ETCD);
 }

@@ -260,7 +260,7 @@ tend_workers(void)
 				do_without_flush_worker(now);
 				continue;
 			}
-			status_set_problem(WORKER_LAUNCHER,
+			status_set_problem(WORKER_LAUNCHER, HEALTH_NO_WORKER_SLOT,
 							   "no free background worker slot: increase max_worker_processes");
 			ereport(LOG,
 					(errmsg("could not start the %s", entry->type),
@@ -331,7 +331,7 @@ store_launcher_main(Datum arg)
 			reported = false;
 			sleep_ms = tend_workers();
 			if (all_running())
-				status_set_problem(WORKER_LAUNCHER, NULL);
+				status_clear_problem(WORKER_LAUNCHER);
 		}
 		else
 		{

@@ -102,7 +102,7 @@ report(double usage, bool overdue)
 	worker_begin("looking for the process that fills the notification queue");
 	problem = psprintf("notifications wait: the server's queue is %.3g%% full; %s",
 					   usage * 100, blame(overdue));
-	status_set_problem(PROBLEM_QUEUE, problem);
+	status_set_problem(PROBLEM_QUEUE, HEALTH_NOTIFY_QUEUE_FULL, problem);
 	worker_commit();
 }
 
@@ -136,6 +136,6 @@ notify_queue_delay(void)
 	}
 	unseen_bytes = 0;
 	next_look_ms = 0;
-	status_set_problem(PROBLEM_QUEUE, NULL);
+	status_clear_problem(PROBLEM_QUEUE);
 	return 0;
 }

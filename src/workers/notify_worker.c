@@ -635,8 +635,8 @@ begin_publishing(const char *activity)
 	worker_begin(activity);
 	if (!listen_rights_enforce())
 	{
-		status_set_problem(PROBLEM_QUEUE, "notifications wait until a session that lost its "
-										  "LISTEN privilege ends");
+		status_set_problem(PROBLEM_QUEUE, HEALTH_LISTENER_REVOKED,
+						   "notifications wait until a session that lost its LISTEN privilege ends");
 		worker_commit();
 		return END_MS;
 	}
@@ -659,8 +659,8 @@ publish_batch(void)
 	(void) skip_gone();
 	if (worker.notified >= last_event)
 	{
-		status_set_problem(WORKER_NOTIFY, NULL);
-		status_set_problem(PROBLEM_QUEUE, NULL);
+		status_clear_problem(WORKER_NOTIFY);
+		status_clear_problem(PROBLEM_QUEUE);
 		return -1;
 	}
 	delay = begin_publishing("publishing events");
@@ -699,7 +699,7 @@ publish_batch(void)
 	if (n == 0)
 		worker.notified = last_event;
 	pg_atomic_write_u64(&progress->notified_index, worker.notified);
-	status_set_problem(WORKER_NOTIFY, NULL);
+	status_clear_problem(WORKER_NOTIFY);
 	return 0;
 }
 
@@ -784,7 +784,7 @@ static void
 report_failure(int code, Datum arg)
 {
 	if (code != 0 && !ProcDiePending)
-		status_set_problem(WORKER_NOTIFY,
+		status_set_problem(WORKER_NOTIFY, HEALTH_NOTIFY_FAILED,
 						   "notifications are delayed: the notify worker failed and is retrying; "
 						   "see the server log");
 }

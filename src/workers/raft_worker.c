@@ -814,7 +814,7 @@ typedef struct Opening
 {
 	RaftLogContents log;
 	uint64		applied_index;
-	const char *problem;		/* why this node must not take part; NULL: it may */
+	const Problem *problem;		/* why this node must not take part; NULL: it may */
 } Opening;
 
 static void

@@ -61,7 +61,8 @@ wait_for_extension(WorkerKind kind)
 		if (problem[0] != '\0' && strcmp(problem, reported) != 0)
 		{
 			strlcpy(reported, problem, sizeof(reported));
-			status_set_problem(kind, problem);
+			status_set_problem(kind, kind == WORKER_RAFT || kind == WORKER_APPLY ?
+							   HEALTH_SCHEMA_MISMATCH : HEALTH_WORKER_WAITING, problem);
 			ereport(WARNING,
 					(errcode(ERRCODE_INVALID_TABLE_DEFINITION),
 					 errmsg("%s is waiting: %s", MyBgworkerEntry->bgw_type, problem),
@@ -71,7 +72,7 @@ wait_for_extension(WorkerKind kind)
 		CHECK_FOR_INTERRUPTS();
 	}
 	if (reported[0] != '\0')
-		status_set_problem(kind, NULL);
+		status_clear_problem(kind);
 }
 
 void
