@@ -15,7 +15,7 @@ sub write_program
 	my ($name, $text) = @_;
 
 	unlink "$work/$name";
-	append_to_file("$work/$name", "#!/bin/sh\n$text\n");
+	append_to_file("$work/$name", "#!/bin/bash\n$text\n");
 	return chmod 0755, "$work/$name";
 }
 
@@ -48,10 +48,9 @@ ok(!start_build('pg_config')->finish, 'a build fails');
 # This one ends only when two processes have opened the lock file, or have started a build.
 write_program('make', <<"SH");
 printf . >>$work/builds
-while [ \$(wc -c <$work/builds) = 1 ] &&
-	[ \$(find \$(cat $work/descriptors) -lname '*.lock' | wc -l) -lt 2 ]; do
-	sleep 0.05
-done
+. scripts/lib.sh
+wait_until $PostgreSQL::Test::Utils::timeout_default eval '[ \$(wc -c <$work/builds) -gt 1 ] ||
+	[ \$(find \$(cat $work/descriptors) -lname "*.lock" | wc -l) -gt 1 ]' || exit
 touch "\$4/complete"
 SH
 my @runs = map { start_build($_) } qw(pg_config same_server);
