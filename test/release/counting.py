@@ -38,3 +38,7 @@ def count_prove(log: str) -> Counts:
     skipped = len(matches(SKIPPED_TEST, log))
     passed = max(tests - failed - skipped, 0)
     return Counts(passed, failed, skipped + len(matches(SKIPPED_FILE, log)))
+
+
+def caught_mutants(log: str) -> list[str]:
+    return matches(r"^(\w+) +\S+ +caught ", log)

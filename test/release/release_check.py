@@ -1,14 +1,13 @@
 """Run the long suites on the current commit, and print one table of their results.
 
-Parts that have a result for the same source are not repeated, so the command resumes after
-an interruption.  The exit status is 0 only if every suite has passed.
+A check is repeated only if its source or its tests have changed, so the command also resumes
+after an interruption.  The exit status is 0 only if every suite has passed.
 """
 
 import fcntl
-import hashlib
 import multiprocessing
 import os
-import re
+import random
 import subprocess
 import sys
 import time
@@ -17,12 +16,13 @@ from pathlib import Path
 
 import processes
 import running
-from results import Results
-from running import PASSED, Part, output_of
-from suites import suites
+from inputs import Checkout
+from results import SAVED, Results
+from running import PASSED, Job, Part, output_of
+from suites import UNRELATED, suites
 
-# Top-level names that no installed program is built from.  Everything else is the source.
-NOT_SOURCE = re.compile(r"bench|doc|expected|scripts|sql_tests|test|.*\.md")
+# Suites count upwards from their seed, in 32-bit integers.
+MAX_SEED = 10**9
 
 
 def parse_arguments() -> Namespace:
@@ -33,6 +33,7 @@ def parse_arguments() -> Namespace:
     add("--table", action="store_true", help="print the results so far, and run nothing")
     add("--save", action="store_true", help="copy the results so far into the checkout")
     add("--list", action="store_true", help="print the parts and their commands")
+    add("--inputs", action="store_true", help="print the files that each check depends on")
     return parser.parse_args()
 
 
@@ -42,10 +43,30 @@ def clean_commit() -> str:
     return output_of("git", "rev-parse", "HEAD")
 
 
-def source_of(commit: str) -> str:
-    entries = output_of("git", "ls-tree", commit).splitlines()
-    source = [entry for entry in entries if not NOT_SOURCE.fullmatch(entry.partition("\t")[2])]
-    return hashlib.sha256("\n".join(source).encode()).hexdigest()[:16]
+def read_checkout() -> Checkout:
+    paths = output_of("git", "ls-files", "-z", "--cached", "--others", "--exclude-standard")
+    return Checkout(paths.split("\0"))
+
+
+def plan_of(checkout: Checkout) -> dict[str, dict[str, Part]]:
+    return {
+        suite: {f"{suite}.{number}": part for number, part in enumerate(parts, 1)}
+        for suite, parts in suites(checkout).items()
+    }
+
+
+def unlisted_files(checkout: Checkout, parts: dict[str, Part]) -> frozenset[str]:
+    """Return the files that nothing is known about.  Every result depends on them."""
+    used = (inputs.files for part in parts.values() for inputs in part.checks.values())
+    return checkout.files("*").difference(checkout.files(*UNRELATED), *used)
+
+
+def keys_of(part: Part, checkout: Checkout, unlisted: frozenset[str]) -> dict[str, str]:
+    definition = f"{part.command} {part.seed} {part.min_tests}"
+    return {
+        check: checkout.digest(inputs.files | unlisted, definition, check, inputs.text)
+        for check, inputs in part.checks.items()
+    }
 
 
 def select(plan: dict[str, dict[str, Part]], names: list[str]) -> dict[str, Part]:
@@ -58,24 +79,25 @@ def select(plan: dict[str, dict[str, Part]], names: list[str]) -> dict[str, Part
     return selected
 
 
-def work(name: str, part: Part, commit: str, results: Results) -> None:
+def work(name: str, job: Job, results: Results) -> None:
     """Run in a session of its own, which cleans up however the main process ends."""
     os.setsid()
     processes.adopt_orphans()
     log, link = results.new_log(name), results.directory / f"{name}.files"
-    print(f"{time.strftime('%H:%M')} {name}: {log}")
+    print(f"{time.strftime('%H:%M')} {name} with SEED={job.seed}: {log}")
     try:
-        attempt = running.run(part, commit, log, link)
+        attempt = running.run(job, log, link)
         results.record(name, attempt)
     except (OSError, subprocess.CalledProcessError) as error:
         sys.exit(f"release-check: {error}")
     files = "" if attempt.verdict == PASSED else f"; its files are in {link}"
-    print(f"      {attempt.verdict} after {attempt.seconds / 60:.1f} min{files}")
+    tests = ", ".join(f"{count} {outcome}" for outcome, count in attempt.tests.items())
+    print(f"      {attempt.verdict} after {attempt.seconds / 60:.1f} min ({tests}){files}")
 
 
-def run_in_worker(name: str, part: Part, commit: str, results: Results) -> None:
+def run_in_worker(name: str, job: Job, results: Results) -> None:
     context = multiprocessing.get_context("fork")
-    worker = context.Process(target=work, args=(name, part, commit, results))
+    worker = context.Process(target=work, args=(name, job, results))
     worker.start()
     try:
         worker.join()
@@ -89,49 +111,60 @@ def run_in_worker(name: str, part: Part, commit: str, results: Results) -> None:
 def run_parts(parts: dict[str, Part], commit: str, results: Results, *, retry: bool) -> None:
     results.directory.mkdir(parents=True, exist_ok=True)
     # Workers inherit the lock, so it also covers the cleanup after a killed run.
-    with (results.directory.parent / "lock").open("w") as lock:
+    with (results.directory / "lock").open("w") as lock:
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
             print("Waiting for another run to end")
             fcntl.flock(lock, fcntl.LOCK_EX)
         for name, part in parts.items():
-            verdict = results.verdict(name)
-            if verdict is None or (retry and verdict != PASSED):
-                run_in_worker(name, part, commit, results)
+            if keys := results.due(name, retry=retry):
+                seed = part.seed or results.failing_seed(name) or random.randint(1, MAX_SEED)
+                run_in_worker(name, Job(part, keys, commit, seed), results)
 
 
 def report(plan: dict[str, dict[str, Part]], commit: str, results: Results) -> bool:
     """Print the table, and return whether every suite has passed."""
     names = {suite: list(parts) for suite, parts in plan.items()}
-    print(f"\nSource {results.directory.name}, commit {commit[:12]}\n\n{results.table(names)}\n")
+    print(f"\nCommit {commit[:12]}\n\n{results.table(names)}\n")
     if others := sorted(results.commits() - {commit}):
-        print(f"Some parts ran on the same source in {' '.join(other[:12] for other in others)}.")
-    if failed := [name for name in select(plan, []) if results.verdict(name) not in (PASSED, None)]:
-        print(f"Did not pass: {' '.join(failed)}. The logs are in {results.directory}.")
+        print(f"Some results are from {' '.join(other[:12] for other in others)}.")
+    if failed := [name for name in results.keys if results.failures(name)]:
+        seeds = ", ".join(f"{name} (SEED={results.failing_seed(name)})" for name in failed)
+        print(f"Did not pass: {seeds}. The logs are in {results.directory}.")
         print('To repeat these parts, run "make release-check RETRY=1".')
     n_passed = sum(results.summary(parts) == PASSED for parts in names.values())
     print(f"{n_passed} of {len(plan)} suites passed.")
     return n_passed == len(plan)
 
 
+def describe(parts: dict[str, Part], *, with_inputs: bool) -> None:
+    for name, part in parts.items():
+        if with_inputs:
+            for check, inputs in part.checks.items():
+                print(name, check, " ".join(sorted(inputs.files)), sep="\t")
+        elif part.checks:
+            print(name, part.command_for(part.checks), sep="\t")
+
+
 def main() -> int:
     options = parse_arguments()
     processes.exit_on_interrupt()
-    plan = {
-        suite: {f"{suite}.{number}": part for number, part in enumerate(parts, 1)}
-        for suite, parts in suites().items()
-    }
-    selected = select(plan, options.names)
-    if options.list:
-        print("\n".join(f"{name}\t{part.command}" for name, part in selected.items()))
+    only_describes = options.list or options.inputs
+    commit = "" if only_describes else clean_commit()
+    checkout = read_checkout()
+    plan = plan_of(checkout)
+    parts, selected = select(plan, []), select(plan, options.names)
+    if only_describes:
+        describe(selected, with_inputs=options.inputs)
         return 0
-    commit = clean_commit()
-    source = source_of(commit)
-    results = Results(Path(os.environ["STORE_CACHE"], "release-check", source), select(plan, []))
+    if unlisted := unlisted_files(checkout, parts):
+        print(f"Every result depends on these unlisted files: {' '.join(sorted(unlisted))}")
+    keys = {name: keys_of(part, checkout, unlisted) for name, part in parts.items()}
+    results = Results(Path(os.environ["STORE_CACHE"], "release-check"), keys)
     if options.save:
         results.save()
-        print(f"Commit {results.saved} to resume on another machine.")
+        print(f"Commit {SAVED} to resume on another machine.")
         return 0
     try:
         if not options.table:

@@ -1,21 +1,23 @@
 """Runs one part of a suite in a fresh clone, and leaves no process behind."""
 
-import hashlib
 import os
 import re
 import signal
 import subprocess
 import tempfile
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from datetime import datetime, timezone
 from pathlib import Path
 
 import processes
 from counting import Counts, count_totals
+from inputs import Inputs
 
 PASSED = "passed"
+WHOLE = "whole"  # the name of a part's only check
 GRACE_SECONDS = 15
 SCRATCH_PREFIX = "release-"
 
@@ -29,24 +31,43 @@ INHERITED = re.compile(
 
 @dataclass(frozen=True)
 class Part:
-    """A shell command.  An interrupted part starts over, so it should end within 45 minutes."""
+    """A shell command.  An interrupted part starts over, so it should end within 45 minutes.
+
+    Each of its checks, such as a mutant or a TAP file, has a result of its own.  In the command,
+    "%s" stands for the names of those that need to run.  If the command fails, they all do,
+    except for those that passed_checks finds in the log.
+    """
 
     command: str
     count: Callable[[str], Counts] = count_totals
-    min_tests: int = 1
+    checks: dict[str, Inputs] = field(default_factory=lambda: {WHOLE: Inputs()})
+    passed_checks: Callable[[str], list[str]] | None = None
+    seed: int | None = None  # by default a fresh one
+    min_tests: int = 1  # for each check
     limit_minutes: float = 120
 
-    def digest(self) -> str:
-        return hashlib.sha256(self.command.encode()).hexdigest()[:8]
+    def command_for(self, checks: Iterable[str]) -> str:
+        return self.command.replace("%s", " ".join(checks))
+
+
+@dataclass(frozen=True)
+class Job:
+    part: Part
+    keys: dict[str, str]  # of the checks to run, by name
+    commit: str
+    seed: int
 
 
 @dataclass(frozen=True)
 class Attempt:
     verdict: str
-    counts: Counts
-    seconds: float
+    seed: int
     commit: str
-    command_digest: str
+    started: str
+    seconds: int
+    tests: dict[str, int]
+    passed: list[str]  # keys of checks
+    failed: list[str]
 
 
 def environment() -> dict[str, str]:
@@ -59,14 +80,14 @@ def output_of(*command: str | Path) -> str:
     return done.stdout.strip()
 
 
-def judge(part: Part, status: int | None, counts: Counts) -> str:
+def judge(job: Job, status: int | None, counts: Counts) -> str:
     if status is None:
         return "TIMED OUT"
     if status != 0 or counts.failed:
         return "FAILED"
     if counts.skipped:
         return "SKIPPED TESTS"
-    if counts.passed < part.min_tests:
+    if counts.passed < job.part.min_tests * len(job.keys):
         return "TOO FEW TESTS"
     return PASSED
 
@@ -97,20 +118,20 @@ def stop(process: "subprocess.Popen[bytes]") -> None:
         wait_for(process, GRACE_SECONDS)
 
 
-def execute(part: Part, scratch: Path, log: Path) -> int | None:
+def execute(job: Job, scratch: Path, log: Path) -> int | None:
     """Return the exit status, or None after the time limit."""
     with log.open("wb") as output:
         process = subprocess.Popen(
-            ["bash", "-c", part.command],
+            ["bash", "-c", job.part.command_for(job.keys)],
             cwd=scratch / "src",
-            env=environment() | {"TMPDIR": str(scratch / "tmp")},
+            env=environment() | {"TMPDIR": str(scratch / "tmp"), "SEED": str(job.seed)},
             stdin=subprocess.DEVNULL,
             stdout=output,
             stderr=output,
             start_new_session=True,
         )
     try:
-        wait_for(process, part.limit_minutes * 60)
+        wait_for(process, job.part.limit_minutes * 60)
         return process.returncode
     finally:
         processes.ignore_interrupts()
@@ -137,16 +158,31 @@ def remove_scratch(link: Path) -> None:
     link.unlink(missing_ok=True)
 
 
-def run(part: Part, commit: str, log: Path, link: Path) -> Attempt:
+def run(job: Job, log: Path, link: Path) -> Attempt:
     """Unless the part passes, link leads to its files until it runs again."""
-    started = time.monotonic()
+    started, clock = datetime.now(timezone.utc), time.monotonic()
     remove_scratch(link)
     try:
-        status = execute(part, create_scratch(link, commit), log)
+        status = execute(job, create_scratch(link, job.commit), log)
     finally:
         processes.end_descendants()
-    counts = part.count(log.read_text(errors="replace"))
-    verdict = judge(part, status, counts)
+    output = log.read_text(errors="replace")
+    counts = job.part.count(output)
+    verdict = judge(job, status, counts)
+    passed: set[str] = set()
     if verdict == PASSED:
         remove_scratch(link)
-    return Attempt(verdict, counts, round(time.monotonic() - started), commit, part.digest())
+        passed = set(job.keys)
+    elif job.part.passed_checks and status is not None:
+        # Not after the time limit: a test that we have killed seems to have caught its mutant.
+        passed = set(job.part.passed_checks(output))
+    return Attempt(
+        verdict,
+        job.seed,
+        job.commit,
+        started.isoformat(timespec="milliseconds"),
+        seconds=round(time.monotonic() - clock),
+        tests=counts._asdict(),
+        passed=[key for check, key in job.keys.items() if check in passed],
+        failed=[key for check, key in job.keys.items() if check not in passed],
+    )
