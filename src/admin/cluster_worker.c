@@ -11,11 +11,13 @@
  *
  *-------------------------------------------------------------------------
  */
-#include "admin/bootstrap.h"
+#include "common/store.h"
 
 #include "access/xact.h"
-#include "admin/join.h"
+#include "admin/bootstrap.h"
 #include "admin/member_check.h"
+#include "admin/own_node.h"
+#include "admin/probe.h"
 #include "admin/rivals.h"
 #include "cluster/reserved_connections.h"
 #include "cluster/standing.h"

@@ -20,8 +20,9 @@
 #include "api/api.h"
 #include "admin/join.h"
 
-#include "admin/bootstrap.h"
 #include "admin/member_check.h"
+#include "admin/members.h"
+#include "admin/own_node.h"
 #include "api/row_builder.h"
 #include "common/clock.h"
 #include "common/compat.h"
@@ -42,7 +43,6 @@
 #include "utils/uuid.h"
 
 STORE_FUNCTION(store_found);
-STORE_FUNCTION(store_join);
 STORE_FUNCTION(store_raft_admit);
 STORE_FUNCTION(store_raft_identity);
 
@@ -89,9 +89,8 @@ store_raft_identity(PG_FUNCTION_ARGS)
 	PG_RETURN_UUID_P(&cluster_status()->cluster_id);
 }
 
-/* Return the id of the cluster at that address. */
-static char *
-server_identity_of(const char *conninfo)
+char *
+join_ask_identity(const char *conninfo)
 {
 	PeerRows   *rows = peer_call(conninfo, store_request_timeout,
 								 "SELECT store_internal.raft_identity()", 0, NULL);
@@ -108,7 +107,7 @@ server_identity_of(const char *conninfo)
 static void
 check_reachable(const char *conninfo, const char *identity)
 {
-	if (strcmp(server_identity_of(conninfo), identity) != 0)
+	if (strcmp(join_ask_identity(conninfo), identity) != 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("\"%s\" is not the address of the joining node",
@@ -211,22 +210,6 @@ store_raft_admit(PG_FUNCTION_ARGS)
  * Joining
  * ------------------------------------------------------------------------
  */
-
-/* Wait until the workers are up.  CREATE EXTENSION has returned before the workers are up. */
-NodeStatus *
-cluster_await_running(void)
-{
-	uint64		deadline = cluster_patience_from(monotonic_ms());
-	NodeStatus *node = status_copy();
-
-	while ((!node->running || standing_published() == STANDING_UNKNOWN) &&
-		   monotonic_ms() < deadline)
-	{
-		cluster_pause();
-		status_read(node);
-	}
-	return node->running ? node : cluster_status();
-}
 
 /* What the leader has granted. */
 typedef struct Admission
@@ -432,49 +415,6 @@ enter(const Admission *admission, const pg_uuid_t *token)
 	PG_END_TRY();
 }
 
-/* Within one cluster, tell this node from a former member, which has another member ID. */
-static bool
-is_own_address(const char *conninfo, const NodeStatus *node)
-{
-	char	   *problem;
-	PeerRows   *rows = peer_try(conninfo, store_request_timeout,
-								"SELECT split_part(instance, '/', 2) FROM store_internal.raft_probe()",
-								0, NULL, &problem);
-
-	return rows == NULL || strtou64(peer_text(rows, 0), NULL, 10) == node->node_id;
-}
-
-/*
- * Check that this is a cluster of its own with nothing in it, before another
- * admits it.  The raft worker looks again, when nothing can come in between.
- */
-static void
-check_may_join(const char *conninfo, const NodeStatus *node, bool same_cluster)
-{
-	if (same_cluster && !node->unjoined && node->n_members == 1 &&
-		!is_own_address(conninfo, node))
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("cannot join: \"%s\" is a former member of this node's cluster", conninfo),
-				 errhint("To add it again, call store.rejoin() there with the address of this node.")));
-	if (same_cluster)
-		ereport(ERROR,
-				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
-				 errmsg("cannot join: \"%s\" is this node itself", conninfo),
-				 errhint("Give the address of a member of the cluster to join.")));
-	if (node->n_members > 1 && !node->unjoined)
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("cannot join: this node is already a member of another cluster"),
-				 errhint("Call store.leave(), and then store.rejoin() with the address of the new cluster.")));
-	if (pg_atomic_read_u64(&progress->last_event) != 0)
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("cannot join: the store of this node is not empty"),
-				 errdetail("Joining a cluster would replace its resources and history."),
-				 errhint("Drop and create the extension on this node to empty it.")));
-}
-
 /* Check the address, without a statement in the server log that shows its password. */
 void
 join_check_address(const char *conninfo)
@@ -513,34 +453,4 @@ join_finish(void)
 		ereport(WARNING,
 				(errmsg("this node has joined, but is not ready: %s", node->problems[PROBLEM_GRANTS]),
 				 errhint("Create the roles and grants that store.check_members() lists.")));
-}
-
-Datum
-store_join(PG_FUNCTION_ARGS)
-{
-	char	   *conninfo = api_text_argument(fcinfo, 0, "conninfo");
-	NodeStatus *node;
-	bool		same_cluster;
-
-	policy_check_superuser("store.join()");
-	join_check_address(conninfo);
-	api_check_write("store.join()");
-	(void) bootstrap_lock(true);
-	node = cluster_await_running();
-	if (standing_joins_by_itself())
-	{
-		/* It may have pledged, or have a former self to replace. */
-		rejoin(conninfo);
-		PG_RETURN_VOID();
-	}
-	same_cluster = strcmp(server_identity_of(conninfo), cluster_id_text(&node->cluster_id)) == 0;
-
-	/* A repeated call only waits. */
-	if (!same_cluster || node->n_members == 1 || node->unjoined)
-	{
-		check_may_join(conninfo, node, same_cluster);
-		join_as_learner(conninfo, &node->cluster_id);
-	}
-	join_finish();
-	PG_RETURN_VOID();
 }

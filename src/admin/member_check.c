@@ -18,8 +18,8 @@
  */
 #include "admin/member_check.h"
 
-#include "admin/bootstrap.h"
-#include "admin/join.h"
+#include "admin/own_node.h"
+#include "admin/probe.h"
 #include "api/api.h"
 #include "catalog/pg_extension.h"
 #include "catalog/pg_type.h"

@@ -19,8 +19,9 @@
  *-------------------------------------------------------------------------
  */
 #include "api/api.h"
-#include "admin/join.h"
+#include "admin/members.h"
 
+#include "admin/own_node.h"
 #include "api/row_builder.h"
 #include "cluster/standing.h"
 #include "common/clock.h"
@@ -31,9 +32,7 @@
 #include "transport/peer_query.h"
 #include "storage/row_policy.h"
 #include "ipc/request.h"
-#include "storage/latch.h"
 #include "utils/builtins.h"
-#include "utils/wait_event.h"
 #include "ipc/worker.h"
 
 STORE_FUNCTION(store_leave);
@@ -42,8 +41,7 @@ STORE_FUNCTION(store_raft_steer);
 STORE_FUNCTION(store_remove_member);
 STORE_FUNCTION(store_transfer_leadership);
 
-/* How often a waiting session looks at its own node, and asks the leader. */
-#define LOOK_MS		50
+/* How often a waiting session asks the leader. */
 #define ASK_MS		500
 
 /* How often it tells how far a member is. */
@@ -242,58 +240,6 @@ store_raft_steer(PG_FUNCTION_ARGS)
  * The side that asks
  * ------------------------------------------------------------------------
  */
-
-void
-cluster_pause(void)
-{
-	(void) WaitLatch(MyLatch, WL_LATCH_SET | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,
-					 LOOK_MS, PG_WAIT_EXTENSION);
-	ResetLatch(MyLatch);
-	CHECK_FOR_INTERRUPTS();
-}
-
-ErrorData *
-cluster_catch_passing(MemoryContext caller)
-{
-	ErrorData  *error = take_error(caller);
-
-	if (error->sqlerrcode != ERRCODE_STORE_UNAVAILABLE &&
-		error->sqlerrcode != ERRCODE_STORE_UNKNOWN)
-		ReThrowError(error);
-	return error;
-}
-
-NodeStatus *
-cluster_status(void)
-{
-	NodeStatus *node = status_copy();
-
-	if (!node->running)
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("the store is not running on this server"),
-				 errhint("See store.status and the server log.")));
-	return node;
-}
-
-MemberStatus *
-cluster_find(NodeStatus *node, uint64 id, const char *name)
-{
-	for (uint32 i = 0; i < node->n_members; i++)
-	{
-		Member	   *member = &node->members[i].member;
-
-		if (name != NULL ? strcmp(member->name, name) == 0 : member->id == id)
-			return &node->members[i];
-	}
-	return NULL;
-}
-
-uint64
-cluster_patience_from(uint64 start)
-{
-	return start + Max((uint64) store_request_timeout, 10 * (uint64) store_election_timeout);
-}
 
 static void
 ask_peer(MemberStatus *leader, const char *verb, const char *name, Reply *reply)

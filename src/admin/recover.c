@@ -10,7 +10,7 @@
  *
  *-------------------------------------------------------------------------
  */
-#include "admin/join.h"
+#include "admin/own_node.h"
 #include "admin/rivals.h"
 #include "api/api.h"
 
@@ -20,7 +20,6 @@
 #include "ipc/raft_queue.h"
 #include "ipc/request.h"
 #include "ipc/node_status.h"
-#include "mb/pg_wchar.h"
 #include "replication/detach_reason.h"
 #include "storage/backup_file.h"
 #include "storage/row_policy.h"
@@ -33,35 +32,6 @@ STORE_FUNCTION(store_keep_identity);
 STORE_FUNCTION(store_restore_as_new_cluster);
 STORE_FUNCTION(store_restore_snapshot);
 STORE_FUNCTION(store_recover_without_quorum);
-
-Answer
-recover_decide(RecoverVerb verb, const pg_uuid_t *cluster_id)
-{
-	RecoverRequest request;
-	RequestId	id;
-	Answer		answer;
-
-	memset(&request, 0, sizeof(request));
-	request.verb = verb;
-	if (cluster_id != NULL)
-		request.cluster_id = *cluster_id;
-	request_begin(&id);
-	request_call(QUEUED_RECOVER, &id, (char *) &request, sizeof(request), &answer);
-	return answer;
-}
-
-void
-recover_stop(RecoverVerb verb, const pg_uuid_t *cluster_id, const char *reason)
-{
-	RecoverRequest request = {.verb = verb, .cluster_id = *cluster_id};
-	RequestId	id;
-	Answer		answer;
-
-	memcpy(request.reason, reason,
-		   pg_mbcliplen(reason, strlen(reason), sizeof(request.reason) - 1));
-	request_begin(&id);
-	request_call(QUEUED_RECOVER, &id, (char *) &request, sizeof(request), &answer);
-}
 
 Datum
 store_detach(PG_FUNCTION_ARGS)

@@ -16,9 +16,12 @@
  *
  *-------------------------------------------------------------------------
  */
-#include "admin/bootstrap.h"
+#include "admin/rejoin.h"
 
+#include "admin/bootstrap.h"
 #include "admin/join.h"
+#include "admin/own_node.h"
+#include "admin/probe.h"
 #include "admin/rivals.h"
 #include "api/api.h"
 #include "cluster/standing.h"

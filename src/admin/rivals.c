@@ -35,9 +35,9 @@
  */
 #include "admin/rivals.h"
 
-#include "admin/bootstrap.h"
-#include "admin/join.h"
 #include "admin/log_position.h"
+#include "admin/own_node.h"
+#include "admin/probe.h"
 #include "api/api.h"
 #include "api/row_builder.h"
 #include "common/compat.h"

@@ -22,7 +22,7 @@
 #include "api/api.h"
 
 #include "access/xact.h"
-#include "admin/join.h"
+#include "admin/own_node.h"
 #include "admin/status.h"
 #include "api/row_builder.h"
 #include "common/clock.h"
