@@ -30,9 +30,11 @@
 #include "storage/key_quota.h"
 #include "storage/large_deletion.h"
 #include "storage/lease_store.h"
+#include "storage/lmgr.h"
 #include "storage/log_store.h"
 #include "storage/proc.h"
 #include "storage/state_machine.h"
+#include "storage/table_writer.h"
 #include "utils/guc.h"
 
 /* How often the deletion worker looks whether it is in the way. */
@@ -222,6 +224,10 @@ store_deletion_main(Datum arg)
 	before_shmem_exit(leave, (Datum) 0);
 
 	worker_begin("deleting keys");
+
+	/* A Raft snapshot deletes the same rows in another order, and would deadlock with us. */
+	LockRelationOid(table_oid("resources"), RowExclusiveLock);
+	worker_check();
 	large_deletion_open();
 	if (large_deletion_index() != my_index)
 		proc_exit(0);
