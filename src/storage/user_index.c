@@ -46,6 +46,7 @@
 #include "executor/spi.h"
 #include "miscadmin.h"
 #include "ipc/node_status.h"
+#include "storage/ipc.h"
 #include "storage/latch.h"
 #include "storage/lmgr.h"
 #include "storage/lock.h"
@@ -247,10 +248,16 @@ resource_name(TupleTableSlot *row)
 }
 
 /* The deletion worker is the only one that writes beside another. */
+static bool
+is_deletion_worker(void)
+{
+	return status_worker_pid(WORKER_DELETION) == MyProcPid;
+}
+
 static pg_atomic_uint32 *
 busy_index(void)
 {
-	return &progress->busy_index[status_worker_pid(WORKER_DELETION) == MyProcPid];
+	return &progress->busy_index[is_deletion_worker()];
 }
 
 /* Forget them after an error, without ending them: what they left behind is gone. */
@@ -283,6 +290,27 @@ try_again(UserIndexes *all, ErrorData *error)
 	return true;
 }
 
+/*
+ * Take an index out of service in a transaction of its own, and leave the deletion to the next
+ * worker.  Within the deletion, the lock on the index would block the apply worker, which has to
+ * reach the reserved index before the deletion can commit.
+ */
+pg_noreturn static void
+restart_deletion_without(Oid table, Oid index, const char *reason)
+{
+	Relation	rel;
+
+	reason = MemoryContextStrdup(TopMemoryContext, reason);
+	AbortOutOfAnyTransaction();
+	worker_begin("taking an index out of service");
+	rel = table_open(table, RowExclusiveLock);
+	if (list_member_oid(RelationGetIndexList(rel), index))
+		take_out_of_service(rel, index, reason);
+	table_close(rel, NoLock);
+	worker_commit();
+	proc_exit(0);
+}
+
 static void
 give_up(UserIndexes *all, ErrorData *error)
 {
@@ -294,6 +322,8 @@ give_up(UserIndexes *all, ErrorData *error)
 	else
 		reason = psprintf("it could not index %s: %s", resource_name(all->rows[all->row]),
 						  error->message);
+	if (is_deletion_worker())
+		restart_deletion_without(RelationGetRelid(all->table), index->oid, reason);
 	if (index->rel != NULL)
 		index_close(index->rel, NoLock);
 	index->rel = NULL;
