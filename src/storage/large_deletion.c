@@ -262,13 +262,6 @@ large_deletion_threatens(KeyStore *keys, Snapshot snapshot, const KeyRange *rang
 	return 0;
 }
 
-void
-large_deletion_forget_applied(uint64 index)
-{
-	if (pending.index <= index)
-		set_index(0);
-}
-
 uint64
 large_deletion_index(void)
 {

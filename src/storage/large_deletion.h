@@ -60,9 +60,6 @@ extern uint64 large_deletion_threatens(KeyStore *keys, Snapshot snapshot, const 
 /* Read which deletion is pending. */
 extern void large_deletion_open(void);
 
-/* Forget it if it is at or below this applied index: its record was read before it committed. */
-extern void large_deletion_forget_applied(uint64 index);
-
 /* Return its reserved index; 0 if none is pending. */
 extern uint64 large_deletion_index(void);
 

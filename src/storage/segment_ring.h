@@ -12,6 +12,9 @@
  * it.  That runs ahead of its transaction, and need not be able to go back: a worker
  * whose transaction fails ends, and its successor looks at the tables anew.
  *
+ * The deletion worker also inserts into a segment, whose lock keeps it from being
+ * emptied.  It commits while the apply worker waits, which then reads the ring again.
+ *
  *-------------------------------------------------------------------------
  */
 #ifndef STORE_SEGMENT_RING_H

@@ -482,12 +482,11 @@ read_tables(void *arg)
 
 	log_store_read_state(&opening->state);
 
-	/* A deletion worker may commit at any moment, and a Raft snapshot must not. */
+	/* No Raft snapshot may replace the tables while they are read. */
 	LockRelationOid(table_oid("resources"), RowExclusiveLock);
 	worker_check();
 	large_deletion_open();
 	opening->position = state_machine_open();
-	large_deletion_forget_applied(opening->position.index);
 	key_quota_load(NULL);
 	opening->jump_base = history_jump_base(SnapshotSelf);
 	key_store_look_for_objects();
@@ -565,6 +564,7 @@ open_machine(void)
 	Opening    *opening = palloc0(sizeof(Opening));
 	const char *damage;
 
+	deletion_await_commit();
 	worker_begin("looking what is attached to the tables");
 	state_machine_inspect();
 	worker_commit();

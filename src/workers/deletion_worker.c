@@ -24,6 +24,7 @@
 #include "cluster/lock_conflict.h"
 #include "common/clock.h"
 #include "ipc/deletion_status.h"
+#include "pgstat.h"
 #include "portability/instr_time.h"
 #include "storage/event_history.h"
 #include "storage/ipc.h"
@@ -73,6 +74,17 @@ deletion_publish(void)
 		return;
 	status_wake(WORKER_LAUNCHER);
 	status_wake(WORKER_RAFT);
+}
+
+void
+deletion_await_commit(void)
+{
+	while (deletion_status().phase == DELETION_RELEASED)
+	{
+		pgstat_report_activity(STATE_RUNNING, "waiting for the deletion worker");
+		worker_sleep(-1);
+		worker_check();
+	}
 }
 
 void

@@ -15,6 +15,12 @@
 extern void deletion_publish(void);
 
 /*
+ * Wait for a deletion worker that an earlier apply worker has allowed to commit.  Afterwards no
+ * deletion commits except within deletion_apply().
+ */
+extern void deletion_await_commit(void);
+
+/*
  * Have the committed entry at that index applied, by the deletion worker or else by this one.
  * For the apply worker, outside a transaction.  Its state machine has caught up on return.
  */
