@@ -118,7 +118,6 @@ state_machine_reopen(void)
 		(void) newest_mark(marks_tables[i], NULL, &in[i]);
 
 	marks_table = in[1].index > in[0].index ? 1 : 0;
-	n_marks = 0;
 	begin_with(&in[marks_table]);
 	return in[marks_table];
 }
