@@ -51,6 +51,7 @@
 #include "common/compat.h"
 #include "executor/executor.h"
 #include "executor/spi.h"
+#include "ipc/node_status.h"
 #include "storage/table_shape.h"
 #include "storage/bufmgr.h"
 #include "storage/row_lookup.h"
@@ -421,7 +422,14 @@ table_writer_settle(TupleTableSlot *slot)
 uint64
 table_writer_dead_bytes(void)
 {
-	return dead_bytes;
+	return dead_bytes + pg_atomic_read_u64(&progress->dead_bytes);
+}
+
+void
+table_writer_share_dead_bytes(void)
+{
+	pg_atomic_fetch_add_u64(&progress->dead_bytes, (int64) dead_bytes);
+	dead_bytes = 0;
 }
 
 /* Count a row that is about to be replaced or deleted, with its TOAST values. */

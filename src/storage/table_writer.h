@@ -102,8 +102,12 @@ extern bool table_writer_update(TableWriter *writer, ItemPointer tid,
 
 extern void table_writer_delete(TableWriter *writer, ItemPointer tid);
 
-/* Return the size of all row versions that this process has replaced or deleted. */
+/*
+ * Return the size of all row versions that this process has replaced or deleted, plus what
+ * other processes have shared after their commit.
+ */
 extern uint64 table_writer_dead_bytes(void);
+extern void table_writer_share_dead_bytes(void);
 
 /* Return one of the table's indexes, by its name. */
 extern Relation table_writer_index(TableWriter *writer, const char *name);

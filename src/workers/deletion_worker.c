@@ -254,6 +254,7 @@ store_deletion_main(Datum arg)
 		elog(ERROR, "the entry of a prepared deletion is not the next one");
 	conclude(&entry);
 	worker_commit();
+	table_writer_share_dead_bytes();
 	(void) deletion_status_move(my_index, DELETION_RELEASED, DELETION_RETURNED);
 	proc_exit(0);
 }
