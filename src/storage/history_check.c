@@ -29,11 +29,16 @@ typedef struct Names
 	const char *previous;		/* the revision of the state that an event replaced */
 	const char *current;		/* the table of current states */
 	const char *modified;		/* their revision */
+	int			ordinal_column;
 } Names;
 
 static const Names histories[N_HISTORIES] = {
-	[HISTORY_OF_RESOURCES] = {"events", "previous_version", "resources", "resource_version"},
-	[HISTORY_OF_KEYS] = {"key_events", "previous_mod_revision", "keys", "mod_revision"}
+	[HISTORY_OF_RESOURCES] = {
+		"events", "previous_version", "resources", "resource_version", EVENTS_ORDINAL
+	},
+	[HISTORY_OF_KEYS] = {
+		"key_events", "previous_mod_revision", "keys", "mod_revision", KEY_EVENTS_ORDINAL
+	}
 };
 
 static List *
@@ -170,6 +175,11 @@ typedef struct Balance
 	void	   *arg;
 	uint64		events[N_HISTORIES];
 	uint64		states[N_HISTORIES];
+
+	/* The last event of each history, and whether any did not follow its predecessor. */
+	uint64		revision[N_HISTORIES];
+	int32		ordinal[N_HISTORIES];
+	bool		is_out_of_sequence[N_HISTORIES];
 } Balance;
 
 static int
@@ -199,6 +209,25 @@ is_deletion(HistoryKind history, const TupleTableSlot *event)
 						 bytes_from_string(event_type_name(EVENT_DELETED))) == 0;
 }
 
+/*
+ * The sums miss the deletion of a state from before the floor.  But the index entry of a lost row
+ * leads to whichever row has taken its place, and the events of keys are numbered without gaps.
+ * Those of resources have the number of their operation, and some operations change nothing.
+ */
+static void
+check_sequence(Balance *balance, HistoryKind history, const TupleTableSlot *row)
+{
+	bool		of_keys = history == HISTORY_OF_KEYS;
+	uint64		revision = DatumGetInt64(row->tts_values[0]);
+	int32		ordinal = DatumGetInt32(row->tts_values[histories[history].ordinal_column]);
+	int32		next = revision == balance->revision[history] ? balance->ordinal[history] + 1 : 0;
+
+	if (revision < balance->revision[history] || ordinal < next || (of_keys && ordinal > next))
+		balance->is_out_of_sequence[history] = true;
+	balance->revision[history] = revision;
+	balance->ordinal[history] = ordinal;
+}
+
 /* This reads by the primary keys, as a backup does, so it notices what they lack. */
 static void
 add_events(Balance *balance)
@@ -214,6 +243,7 @@ add_events(Balance *balance)
 		HistoryKind history = event.source->history;
 		const TupleTableSlot *row = event.source->reader.slot;
 
+		check_sequence(balance, history, row);
 		if (!is_deletion(history, row))
 			balance->events[history] += hash_revision(balance, row, 0);
 		balance->states[history] += hash_revision(balance, row, previous[history]);
@@ -255,7 +285,7 @@ history_find_gap(Snapshot snapshot, uint64 floor, RowCallback on_row, void *arg)
 	for (int i = 0; i < N_HISTORIES; i++)
 	{
 		add_current_states(&balance, (HistoryKind) i);
-		if (balance.events[i] != balance.states[i])
+		if (balance.events[i] != balance.states[i] || balance.is_out_of_sequence[i])
 			return psprintf("table \"store.%s\" has lost rows", histories[i].events);
 	}
 	if (!retention_is_complete(snapshot, balance.on_row, arg))

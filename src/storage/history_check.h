@@ -26,9 +26,9 @@ extern void history_check_rows(uint64 floor, uint64 index, const RequestId *requ
 
 /*
  * Describe what the retained history, or that above a floor, provably lacks; NULL: nothing.
- * The current states must be sound.  Events that leave no trace in other rows, such as the
- * deletion of a state from before the floor, can be checked only against another member.
- * Row security is bypassed.  on_row may be NULL.
+ * The current states must be sound.  Events that leave no trace in other rows, such as a
+ * revision's last deletions of states from before the floor, can be checked only against
+ * another member.  Row security is bypassed.  on_row may be NULL.
  */
 extern const char *history_find_gap(Snapshot snapshot, uint64 floor, RowCallback on_row, void *arg);
 
