@@ -129,11 +129,23 @@ write(int fd, const void *bytes, size_t length)
 	return before_write(fd, -1, length) == 0 ? real(fd, bytes, length) : -1;
 }
 
+/*
+ * A write that leaves a hole in its file returns TORTURE_HOLE_MS late, as if the process had
+ * been preempted.  Meanwhile, other processes see pages that it has not initialized.
+ */
 ssize_t
 pwrite(int fd, const void *bytes, size_t length, off_t offset)
 {
+	const char *hole_ms = getenv("TORTURE_HOLE_MS");
+	struct stat file;
+	int			is_late = hole_ms != NULL && fstat(fd, &file) == 0 && offset > file.st_size;
+	ssize_t		n_written;
+
 	REAL(pwrite);
-	return before_write(fd, offset, length) == 0 ? real(fd, bytes, length, offset) : -1;
+	n_written = before_write(fd, offset, length) == 0 ? real(fd, bytes, length, offset) : -1;
+	if (is_late && n_written > 0)
+		(void) usleep((useconds_t) atoi(hole_ms) * 1000);
+	return n_written;
 }
 
 ssize_t

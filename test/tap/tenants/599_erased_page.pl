@@ -1,0 +1,78 @@
+# A lone member finds a history page that release 0.3 has erased, and doc/upgrades.md repairs it.
+#
+# The lost events delete keys from before the compaction revision, so no other row refers to them.
+
+use strict;
+use warnings;
+
+use EtcdSql;
+use StoreCluster;
+use Test::More;
+
+my $node = StoreCluster->server('node', conf => "fsync = off\nautovacuum = off\n");
+
+sub sql { my ($query) = @_; return $node->safe_psql('postgres', $query) }
+sub agrees { return sql('SELECT agrees FROM store.verify()') }
+
+sub delete_singly
+{
+	my ($from, $to) = @_;
+
+	return sql("SELECT etcd('KV/DeleteRange', array_agg(pb(1, '/' || i)))"
+		  . " FROM generate_series($from, $to) AS i");
+}
+
+sub erase_page_of
+{
+	my ($key) = @_;
+	my ($path, $page, $size) = split /[|]/x, sql(<<"SQL");
+SELECT pg_relation_filepath(tableoid), (ctid::text::point)[0], current_setting('block_size')
+FROM store.key_events WHERE deleted AND key = '/$key'
+SQL
+
+	$node->stop;
+	open(my $file, '+<:raw', $node->data_dir . "/$path") or die "$path: $!";
+	seek($file, $page * $size, 0) or die "$path: $!";
+	print {$file} "\0" x $size;
+	close $file or die "$path: $!";
+
+	# Let VACUUM record the page as free.
+	unlink $node->data_dir . "/${path}_fsm";
+	$node->start;
+	return;
+}
+
+sub repair
+{
+	sql('REINDEX TABLE store.key_events_0');
+	sql('SELECT store.compact(store.barrier())');
+	return;
+}
+
+sql('CREATE EXTENSION store');
+EtcdSql::install($node);
+sql(q{SELECT etcd('KV/Put', array_agg(pb(1, '/' || i)))
+	FROM generate_series(100, 999) AS i GROUP BY i / 100; SELECT store.compact(store.barrier())});
+$node->poll_query_until('postgres', 'SELECT count(*) = 0 FROM store.key_events') or die 'no purge';
+sql('VACUUM store.key_events_0');
+
+delete_singly(100, 349);
+erase_page_of(225);
+sql('VACUUM store.key_events_0');
+delete_singly(350, 499);
+is(agrees(), 'f', 'an event in the place of a lost one is found');
+repair();
+is(agrees(), 't', 'and repaired');
+
+sql(q{SELECT etcd('KV/DeleteRange', ARRAY[pb(1, '/500') || pb(2, '/900')])});
+is(agrees(), 't', 'a complete deletion passes');
+erase_page_of(700);
+is(agrees(), 'f', 'a gap within a deletion is found');
+is((StoreCluster::sqlstate($node, 'SELECT count(*) FROM store.snapshot_with_history()'))[0],
+	'XX001', 'and is not saved in a snapshot');
+repair();
+is(agrees(), 't', 'it is repaired too');
+ok(sql('SELECT count(*) FROM store.snapshot_with_history()'), 'so a snapshot can be saved');
+is(sql('SELECT count(*) FROM store.keys'), 100, 'the other keys are kept');
+
+done_testing();
