@@ -3,10 +3,10 @@
 # disks that are slow, full or broken, clocks that jump, members that go and
 # come.  Afterwards a judge holds what each client was told against the history,
 # the store compares its members, and pg_amcheck looks at every table and index of
-# every node.
+# every node.  All the while, tenants are deleted and tables are analyzed and vacuumed.
 # The work is done by test/torture; this starts its servers, and reads its report.
 #
-# TORTURE_SECONDS (120), TORTURE_SEED, TORTURE_RATE (150 operations a second),
+# TORTURE_SECONDS (120), SEED, TORTURE_RATE (150 operations a second),
 # TORTURE_FAULTS (all): see "make torture".
 
 use strict;
@@ -18,11 +18,12 @@ use IPC::Run;
 use Network;
 use PostgreSQL::Test::Cluster;
 use PostgreSQL::Test::Utils;
+use Seed qw(seed);
 use StoreCluster;
 use Test::More;
 
 my $seconds = $ENV{TORTURE_SECONDS} || 120;
-my $seed = $ENV{TORTURE_SEED} || int(rand(1_000_000_000));
+my $seed = seed();
 my $rate = $ENV{TORTURE_RATE} || 150;
 my @faults = $ENV{TORTURE_FAULTS} ? ('-f', $ENV{TORTURE_FAULTS}) : ();
 my $history = "$PostgreSQL::Test::Utils::tmp_check/torture.history";
@@ -49,6 +50,7 @@ store.history_size = '8GB'
 EOC
 }
 
+$ENV{TORTURE_HOLE_MS} //= 100;
 my $cluster = EtcdCluster->new(shim => 1, conf => \&configuration);
 my @nodes = map { $_->data_dir . '=' . $_->connstr('postgres') . ' user=postgres' } $cluster->nodes;
 my $bindir = $cluster->{nodes}[0]->config_data('--bindir');
@@ -100,7 +102,9 @@ my $etcd_report = slurp_file($etcd_log);
 note($etcd_report);
 like($etcd_report, qr/^etcd violations: 0$/m, 'nor for etcd clients');
 like($etcd_report, qr/^etcd $_: [1-9]/m, "there were etcd $_")
-  for 'transactions', 'events', 'lease checks', 'locks', 'logins';
+  for 'transactions', 'events', 'lease checks', 'locks', 'logins', 'large deletions',
+  'history checks';
+like($output, qr/^maintenance .* [1-9]\d* $_/m, "there were $_") for qw(analyses vacuums);
 $bank->finish;
 my $bank_report = slurp_file($bank_log);
 note($bank_report);

@@ -26,7 +26,7 @@
 #include <unistd.h>
 
 /* Until then, all nodes and watchers should have arrived when all is quiet. */
-#define DRAIN_LIMIT_MS	60000
+#define DRAIN_LIMIT_MS	300000
 
 Check		check = {.seconds = 60,.rate = 150};
 Torture		torture;
@@ -309,6 +309,7 @@ run(void)
 	pthread_t	clients[N_CLIENTS];
 	pthread_t	watchers[N_WATCHERS];
 	pthread_t	nemeses[N_NEMESES];
+	pthread_t	maintainers[MAX_NODES];
 	Client		client = {.name = "start"};
 	int64_t		first_term;
 	int64_t		limit;
@@ -331,6 +332,8 @@ run(void)
 		clients[i] = start_thread(client_main, (void *) (intptr_t) (i + 1));
 	for (int i = 0; i < N_NEMESES; i++)
 		nemeses[i] = start_thread(nemesis_main, (void *) (intptr_t) i);
+	for (int i = 0; i < check.n_nodes; i++)
+		maintainers[i] = start_thread(maintenance_main, (void *) (intptr_t) i);
 
 	(void) wait_in_phase(PHASE_TROUBLE, check.seconds * 1000);
 	limit = now_ms() + DRAIN_LIMIT_MS;
@@ -344,6 +347,8 @@ run(void)
 	shim_heal();
 	for (int i = 0; i < N_CLIENTS; i++)
 		pthread_join(clients[i], NULL);
+	for (int i = 0; i < check.n_nodes; i++)
+		pthread_join(maintainers[i], NULL);
 	settle();
 	if (check.phase == PHASE_QUIET)
 		enter_phase(PHASE_DRAIN);

@@ -128,6 +128,9 @@ extern bool fault_end_links(int node, Random *random);
 extern bool fault_compact(int node, Random *random);
 extern bool fault_index(int node, Random *random);
 
+/* maintenance.c */
+extern void *maintenance_main(void *node);
+
 /* faults_net.c */
 extern void network_open(void);
 extern void network_heal(void);

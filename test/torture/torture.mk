@@ -30,7 +30,7 @@ tap: build/torture build/torture_proxy build/torture_shim.so
 
 .PHONY: torture torture-selftest
 torture: build/torture
-	TORTURE_SECONDS=$$(($(MINUTES) * 60)) TORTURE_SEED='$(SEED)' \
+	TORTURE_SECONDS=$$(($(MINUTES) * 60)) \
 	TORTURE_RATE='$(RATE)' TORTURE_FAULTS='$(FAULTS)' \
 	TORTURE_LINK_MS='$(LINK_MS)' TORTURE_FLUSH_MS='$(FLUSH_MS)' \
 	$(if $(SHM),$(TORTURE_DIR)/with_shm $(SHM)) \

@@ -87,9 +87,11 @@ func main() {
 	}
 	running, stop := context.WithCancel(context.Background())
 	var clients sync.WaitGroup
+	var members []*clientv3.Client
 	var watchers []*watcher
 	for m, url := range os.Args[3:] {
 		member := connect(os.Args[2], url)
+		members = append(members, member)
 		watchers = append(watchers, startWatcher(member))
 		for s, round := range []step{login, increment, lock, lease, lease, lease, lease, lease} {
 			random := rand.New(rand.NewPCG(seed, uint64(m<<8|s)))
@@ -103,6 +105,7 @@ func main() {
 			})
 		}
 	}
+	clients.Go(func() { deleteTenants(running, members, rand.New(rand.NewPCG(seed, 1<<16))) })
 	fmt.Println("started")
 	if _, err := io.Copy(io.Discard, os.Stdin); err != nil {
 		log.Fatal(err)
