@@ -63,6 +63,9 @@ class YamlParser:
             return self.documents(loader)
         except yaml.MarkedYAMLError as error:
             line = error.problem_mark.line if error.problem_mark else 0
+            # A recent libyaml has a higher limit of its own, which it reaches by looking ahead.
+            if "nesting depth" in str(error.problem):
+                raise ManifestError(limits.TOO_DEEP, line) from None
             near = b"\n".join(text.split(b"\n", line + 1)[max(0, line - 2) : line + 1])
             causes = [cause for sign, cause in SUSPECTS.items() if re.search(sign, near, re.M)]
             raise ManifestError("; ".join([str(error.problem), *causes]), line) from None
