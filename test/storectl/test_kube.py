@@ -6,11 +6,13 @@ import os
 import random
 import ssl
 import subprocess
+import sys
 import tempfile
 import unittest
 from argparse import Namespace
+from datetime import datetime
 from pathlib import Path
-from unittest.mock import patch
+from unittest.mock import Mock, patch
 from urllib.parse import parse_qsl
 
 import yaml
@@ -309,6 +311,38 @@ class Credentials(unittest.TestCase):
         renewed = {"id-token": self.server.token, "refresh-token": "next"}
         self.assertEqual(saved["user"]["auth-provider"]["config"], settings | renewed)
 
+    def test_cloud_providers(self):
+        """The clouds' libraries are simulated, because they would contact the clouds."""
+
+        def token(name, settings):
+            user = {"token": "static", "auth-provider": {"name": name, "config": settings}}
+            client = self.client(self.config(user))
+            client.reload(older_than=float("inf"))
+            return client.endpoint.authorization.removeprefix("Bearer ")
+
+        modules = "adal google google.auth google.auth.transport.requests".split()
+        self.enterContext(patch.dict(sys.modules, dict.fromkeys(modules)))
+        future, stored = "2999-01-01T00:00:00Z", {"access-token": "stored"}
+        expired = stored | {"expiry": "2001-01-01T00:00:00Z", "expires-on": "1"}
+        for name in "gcp", "azure":
+            self.assertEqual(token(name, stored), "stored")
+            self.assertEqual(token(name, stored | {"expiry": future, "expires-on": 9e9}), "stored")
+            self.assertRaisesRegex(CommandError, "without", token, name, expired)
+        self.assertEqual(token("unknown", stored), "static")
+        output = json.dumps({"credential": {"access_token": "gcloud", "token_expiry": future}})
+        self.assertEqual(token("gcp", expired | {"cmd-path": "echo", "cmd-args": output}), "gcloud")
+
+        library = Mock()
+        sys.modules.update(dict.fromkeys(modules, library))
+        library.default.return_value = Mock(token="default", expiry=datetime(2999, 1, 1)), None
+        self.assertEqual(token("gcp", None), "default")
+        library.default.assert_called_once()
+        acquire = library.AuthenticationContext().acquire_token_with_refresh_token
+        acquire.return_value = {"accessToken": "adal", "expiresOn": "2999-01-01 00:00:00.0"}
+        names = {"refresh-token": "r", "client-id": "c", "apiserver-id": "s"}
+        self.assertEqual(token("azure", expired | names), "adal")
+        acquire.assert_called_once_with("r", "c", "s")
+
     def test_refresh_token_needs_verified_tls(self):
         settings = self.serve_oidc(token_endpoint=self.server.url)
         self.assertRaisesRegex(CommandError, "does not use https", self.oidc_client, settings)
@@ -357,7 +391,7 @@ class Credentials(unittest.TestCase):
             self.config({"tokenFile": TOKEN}),
             self.config({"client-certificate": "token", "client-key-data": TOKEN}),
             self.config({"client-certificate": "token"}),
-            self.config({"auth-provider": {"name": "gcp", "config": {"access-token": TOKEN}}}),
+            self.config({"auth-provider": {"name": "oidc", "config": {"id-token": TOKEN}}}),
             f"users: [{{token: {TOKEN}]".encode(),
             f"token {TOKEN}".encode(),
             b"\xff" + TOKEN.encode(),

@@ -1,6 +1,5 @@
 """Turns a kubeconfig, or a Pod's service account, into authenticated access to an API server."""
 
-import base64
 import json
 import logging
 import os
@@ -14,7 +13,7 @@ from typing import Any
 
 from storectl.database import describe
 from storectl.errors import CommandError, Exit
-from storectl.kube import kubeconfig, oidc, transport
+from storectl.kube import kubeconfig, providers, transport
 from storectl.kube.kubeconfig import Entry
 from storectl.pki.handshake import Identity
 
@@ -95,11 +94,6 @@ def run_plugin(user: Entry) -> tuple[str, Identity | None]:
 
 
 def stored_token(user: Entry) -> str:
-    if provider := user.fields.get("auth-provider"):
-        if provider["name"] != "oidc":
-            message = f'{user.file}: auth-provider "{provider["name"]}" is not supported'
-            raise CommandError(message, "Use a credential plugin, as kubectl requires since 1.26.")
-        return oidc.token(user)
     token = (user.text("token") or (user.content("tokenFile") or b"").decode()).strip()
     if user.text("tokenFile") and not token:
         raise CommandError(f'{user.file}: tokenFile of "{user.name}" is empty')
@@ -110,14 +104,13 @@ def authenticate(user: Entry) -> tuple[str, Identity | None]:
     """Return the Authorization header and the client certificate."""
     if any(user.fields.get(field) for field in IMPERSONATION):
         raise CommandError(f"{user.file}: impersonation is not supported", "Use another --context.")
-    token, identity = stored_token(user), None
+    token, identity = providers.token(user) or stored_token(user), None
     if not token and user.fields.get("exec"):
         token, identity = run_plugin(user)
     if not identity and (certificate := user.content("client-certificate")) is not None:
         identity = Identity(certificate, user.content("client-key") or certificate)
     if not token and user.text("username"):
-        login = f"{user.text('username')}:{user.text('password')}"
-        return f"Basic {base64.b64encode(login.encode()).decode()}", identity
+        return transport.basic_login(user.text("username"), user.text("password")), identity
     return token and f"Bearer {token}", identity
 
 

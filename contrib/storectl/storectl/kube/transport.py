@@ -1,5 +1,6 @@
 """Pools of HTTP connections.  urllib3 is slow to import, so only their users import it."""
 
+import base64
 import socket
 import ssl
 import warnings
@@ -22,6 +23,11 @@ SOCKET_OPTIONS = [(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)] + [
     for name, value in TCP_OPTIONS.items()
     if hasattr(socket, name)
 ]
+
+
+def basic_login(name: str, password: str) -> str:
+    """Return the value of an Authorization header."""
+    return "Basic " + base64.b64encode(f"{name}:{password}".encode()).decode()
 
 
 def open_pool(
