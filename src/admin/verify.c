@@ -313,7 +313,8 @@ store_tables_are_intact(PG_FUNCTION_ARGS)
 	TableDigests digests;
 
 	policy_check_superuser("store_internal.tables_are_intact()");
-	api_check_member("store_internal.tables_are_intact()");
+	if (!status_is_removed())
+		api_check_member("store_internal.tables_are_intact()");
 	(void) cluster_await_running();
 	digest_tables(pg_atomic_read_u64(&progress->applied_index),
 				  pg_atomic_read_u64(&progress->floor), &digests);
