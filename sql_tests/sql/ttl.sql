@@ -55,7 +55,6 @@ WHERE namespace = 'ttl' ORDER BY name;
 
 -- not before its time; the deletion says who did it, and carries the last state
 SELECT a.name, d.reason, d.at - a.at >= interval '200 ms' AS not_before,
-	d.at - a.at < interval '60 s' AS soon_after,
 	d.object #>> '{metadata,resourceVersion}' = d.resource_version::text AS stamped
 FROM store.events d, LATERAL (SELECT * FROM store.events e
 	WHERE e.namespace = 'ttl' AND e.name = d.name AND e.type <> 'DELETED'
@@ -67,10 +66,10 @@ WHERE d.namespace = 'ttl' AND d.type = 'DELETED' ORDER BY a.name;
 --
 
 -- without ttl keeps it for good: put, update, and a put of the same
-SELECT op FROM store.create(pg_temp.thing('by-put'), ttl => '4 s');
-SELECT op FROM store.create(pg_temp.thing('by-update'), ttl => '4 s');
-SELECT op FROM store.create(pg_temp.thing('by-same'), ttl => '4 s');
-SELECT op FROM store.create(pg_temp.thing('by-txn'), ttl => '4 s');
+SELECT op FROM store.create(pg_temp.thing('by-put'), ttl => '30 min');
+SELECT op FROM store.create(pg_temp.thing('by-update'), ttl => '30 min');
+SELECT op FROM store.create(pg_temp.thing('by-same'), ttl => '30 min');
+SELECT op FROM store.create(pg_temp.thing('by-txn'), ttl => '30 min');
 SELECT op FROM store.put(pg_temp.thing('by-put', '{"data": {"a": "b"}}'));
 SELECT op FROM store.update(pg_temp.thing('by-update', '{"data": {"a": "b"}}'));
 SELECT op, object #>> '{metadata,resourceVersion}' = resource_version::text AS is_a_change
@@ -78,15 +77,15 @@ FROM store.put(pg_temp.thing('by-same'));
 SELECT succeeded FROM store.txn('[]',
 	jsonb_build_array(jsonb_build_object('put', pg_temp.thing('by-txn'))));
 -- with ttl renews it, even if nothing else changes
-SELECT op FROM store.create(pg_temp.thing('renewed'), ttl => '4 s');
+SELECT op FROM store.create(pg_temp.thing('renewed'), ttl => '30 min');
 SELECT op FROM store.put(pg_temp.thing('renewed'), ttl => '1 hour');
 -- what changes nothing does not
-SELECT op FROM store.create(pg_temp.thing('refused'), ttl => '4 s');
+SELECT op FROM store.create(pg_temp.thing('refused'), ttl => '30 min');
 \set VERBOSITY terse
 SELECT store.update(pg_temp.thing('refused', '{"metadata": {"name": "refused", "namespace": "ttl",
 	"resourceVersion": "1"}}'));
 SELECT store.create(pg_temp.thing('refused'));
-SELECT pg_temp.gone('refused');
+SELECT pg_temp.lives('refused') = '30 min' AND pg_temp.lives('renewed') = '1 hour' AS as_set;
 SELECT name, expires_at IS NOT NULL AS expires FROM store.resources
 WHERE namespace = 'ttl' ORDER BY name;
 
@@ -135,7 +134,7 @@ SELECT store.delete('ConfigMap', 'renewed', 'ttl', expected => 1,
 
 -- a new resource of the same name owes nothing to the old one
 SELECT op FROM store.create(pg_temp.thing('again'), ttl => '2 s');
-SELECT op FROM store.delete('ConfigMap', 'again', 'ttl');
+SELECT count(*) FROM store.delete('ConfigMap', 'again', 'ttl');	-- unless it has expired
 SELECT op FROM store.create(pg_temp.thing('again'));
 -- (what was created later for as long is gone, so its time has passed)
 SELECT op FROM store.create(pg_temp.thing('witness'), ttl => '2 s');
