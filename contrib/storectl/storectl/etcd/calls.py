@@ -5,10 +5,12 @@ import struct
 from collections.abc import Sequence
 
 from storectl.database import Session
+from storectl.errors import CommandError
 from storectl.etcd.client import MIRROR_RECORDS, shown, status_error
 from storectl.etcd.messages import Message, classes_of, prefix_end
 
 RETRYABLE_CODES = (4, 14)  # DEADLINE_EXCEEDED and UNAVAILABLE
+PERMISSION_DENIED, FAILED_PRECONDITION = 7, 9
 SQL_ERROR = 255  # in place of a status code; an SQLSTATE and a message follow
 
 # psycopg2 puts parameters into the statement text, where logs and pg_stat_activity would show
@@ -26,18 +28,30 @@ COPY_HEADER = b"PGCOPY\n\xff\r\n\0" + bytes(8)
 COPY_ROW = struct.Struct(">hiii")
 
 
+class PermissionDenied(CommandError):
+    """The role lacks a grant."""
+
+
+class FailedPrecondition(CommandError):
+    """For a write, this means that a key belongs to a mirror."""
+
+
 def decode(method: str, answer: bytes) -> Message:
     """Return the response in an answer of etcd_calls(), or raise its error."""
     if answer[0] == 0:
         return classes_of(method)[1].FromString(answer[1:])
     text = answer[1:].decode(errors="replace")
     can_retry = answer[0] in RETRYABLE_CODES or (answer[0] == SQL_ERROR and text.startswith("RS5"))
+    is_denied = answer[0] == PERMISSION_DENIED or (answer[0], text[:5]) == (SQL_ERROR, "42501")
     text = text[5:] if answer[0] == SQL_ERROR else text
     error = status_error("store", "UNAVAILABLE" if can_retry else "FAILED", text)
-    if "permission denied" in text:
+    if is_denied:
         records = f'"{shown(MIRROR_RECORDS)}PREFIX"'
-        error.hint = f"Grant write-keys on the prefix. A mirror also needs it on {records}."
-    elif "database space exceeded" in text:
+        hint = f"Grant write-keys on the prefix. A mirror also needs it on {records}."
+        raise PermissionDenied(str(error), hint)
+    if answer[0] == FAILED_PRECONDITION:
+        raise FailedPrecondition(str(error))
+    if "database space exceeded" in text:
         error.hint = 'A quota or the disk is full; see "storectl quota list" and "storectl status".'
     raise error
 

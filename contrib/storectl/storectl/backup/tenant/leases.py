@@ -12,7 +12,7 @@ import psycopg2
 from storectl.backup.tenant import sources
 from storectl.database import Session
 from storectl.errors import CommandError
-from storectl.etcd.calls import EtcdCalls, call
+from storectl.etcd.calls import EtcdCalls, PermissionDenied, call
 from storectl.etcd.messages import pb
 
 RENEWALS_PER_TTL = 3
@@ -29,10 +29,8 @@ class Choice(NamedTuple):
 def has_other_keys(session: Session, lease: int, prefix: bytes) -> bool:
     try:
         keys = call(session, "Lease/LeaseTimeToLive", id=lease, keys=True).keys
-    except CommandError as error:
-        if "permission denied" in str(error):
-            return True
-        raise
+    except PermissionDenied:
+        return True
     return not all(key.startswith(prefix) for key in keys)
 
 

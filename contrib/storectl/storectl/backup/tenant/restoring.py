@@ -25,7 +25,7 @@ from storectl.backup.tenant.sources import Scope
 from storectl.cluster_id import is_related
 from storectl.database import Session, connect
 from storectl.errors import CommandError, Exit
-from storectl.etcd.calls import EtcdCalls, await_deletion, call, decode
+from storectl.etcd.calls import EtcdCalls, FailedPrecondition, await_deletion, call, decode
 from storectl.etcd.client import shown
 from storectl.etcd.messages import Message, delete, pb, prefix_end, put
 from storectl.output import Table, confirm, progress, report, warn
@@ -175,7 +175,7 @@ def check_mirrors(session: Session, keys: list[bytes]) -> None:
     except CommandError as error:
         if error.code == Exit.UNAVAILABLE:
             raise
-        if "is a read-only mirror" not in str(error):
+        if not isinstance(error, FailedPrecondition):
             return  # a dry run needs no right to write
         if len(keys) == 1:
             hint = "To leave the mirror alone, restore only prefixes outside it."
