@@ -8,18 +8,18 @@ from contextlib import nullcontext
 from pathlib import Path
 from unittest.mock import MagicMock, Mock, call, patch
 
-from storectl.host import configuration, creation, major_upgrade, server, supervisor
+from storectl.backup.snapshot_file import SnapshotFile
+from storectl.backup.tenant import records, restoring, sources
+from storectl.cluster.enrollment import Enrollment
 from storectl.commands import snapshot
 from storectl.database import Session
-from storectl.cluster.enrollment import Enrollment
 from storectl.errors import CommandError
 from storectl.etcd.client import Etcd
 from storectl.etcd.messages import pb
+from storectl.host import configuration, creation, major_upgrade, server, supervisor
 from storectl.mirror import cutover, feed
 from storectl.mirror.follower import Follower
 from storectl.mirror.target import Checkpoint, Conflict, Target
-from storectl.backup.snapshot_file import SnapshotFile
-from storectl.backup.tenant import records, restoring, sources
 
 
 def kine_follower():
@@ -85,11 +85,14 @@ class Guards(unittest.TestCase):
         follower.source.header = lambda _: pb.Header(revision=9 + (clock.now >= write_at))
         follower.watch = lambda: nullcontext(watch)
         follower.step = lambda _: [pb.Event(kv={"key": b"/r/leases/scheduler"})]
-        with patch.multiple(
-            cutover,
-            time=Mock(monotonic=clock.monotonic, sleep=clock.advance),
-            revisions=Mock(is_past=lambda *_: is_past),
-        ), patch.object(cutover.Cutover, "verify"):
+        with (
+            patch.multiple(
+                cutover,
+                time=Mock(monotonic=clock.monotonic, sleep=clock.advance),
+                revisions=Mock(is_past=lambda *_: is_past),
+            ),
+            patch.object(cutover.Cutover, "verify"),
+        ):
             return cutover.Cutover(follower).settle()
 
     def test_cutover_waits_for_a_leader_election_write(self):
@@ -135,7 +138,7 @@ class Guards(unittest.TestCase):
             path.write_bytes(previous)
             options = Namespace(file=path, keep=None, history=False, prefix=None)
             download = Mock(return_value=[previous[:-1] + b"x"])
-            with patch.multiple(snapshot, connect=Mock(), download=download):
+            with patch.multiple(snapshot, connect=MagicMock(), download=download):
                 self.assertRaisesRegex(CommandError, "truncated", snapshot.save, options)
             self.assertEqual(path.read_bytes(), previous)
 
@@ -199,7 +202,7 @@ class Guards(unittest.TestCase):
 
     def test_member_of_another_cluster_is_not_reported_ready(self):
         own, donor = (
-            Mock(**{"status.return_value": {"cluster_id": its}, "cluster_id.return_value": its})
+            Mock(**{"cluster_id.return_value": its})
             for its in (f"{digit * 8}-0000-4000-8000-000000000000" for digit in "12")
         )
         bundle = Mock(cluster_id=None)
@@ -218,7 +221,11 @@ class MajorUpgrade(unittest.TestCase):
             path.parent.mkdir(parents=True, exist_ok=True)
             path.touch()
             os.utime(path, (time, time))
-        self.log.write_text("Upgrade Complete\n")
+        self.log.write_text("Upgrade abgeschlossen\n")
+        self.commands = self.log.with_name("pg_upgrade_utility.log")
+        self.commands.write_text('Befehl: "/bin/pg_resetwal" -o 16500 "new"\n')
+        self.server_log = self.log.with_name("pg_upgrade_server.log")
+        self.server_log.touch()
         found = {"debian_clusters": list, "is_upgrade_source": lambda _: True}
         self.enterContext(patch.multiple(major_upgrade, **found))
         self.enterContext(patch.object(configuration, "member_name", return_value="a"))
@@ -228,7 +235,10 @@ class MajorUpgrade(unittest.TestCase):
         return major_upgrade.find_old_server(Mock(data=self.top / "new"), name, self.top / "old")
 
     def test_failed_upgrade_does_not_take_over(self):
-        self.log.write_text("Failure, exiting\n")
+        os.utime(self.server_log, (5, 5))
+        self.assertRaisesRegex(CommandError, "not a complete", self.find, "a")
+        self.commands.write_text('Befehl: "/bin/pg_resetwal" -O 0 -m 1,1 "new"\n')
+        self.server_log.touch()
         self.assertRaisesRegex(CommandError, "not a complete", self.find, "a")
 
     def test_server_of_another_member_is_not_disabled(self):

@@ -5,8 +5,8 @@ import random
 import re
 import tempfile
 import unittest
-from argparse import Namespace
 from contextlib import suppress
+from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
 from unittest.mock import MagicMock, Mock, patch
@@ -15,24 +15,37 @@ from uuid import UUID
 import psycopg2
 
 from storectl.backup import backup_files
-from storectl.pki import issuing, pem, rotation_checks
-from storectl.cluster import rebuilding, recording, refounding
-from storectl.cluster import survey as status_survey
-from storectl.cluster.access import warn_of_drift
 from storectl.bundle import Bundle, Member
-from storectl.commands import grant, member, recover, snapshot, verify
-from storectl.database import Session
-from storectl.cluster.diagnosis import Commands
-from storectl.cluster.enrollment import COPIED
+from storectl.cluster import (
+    access,
+    discovery,
+    member_state,
+    operations,
+    ping,
+    rebuilding,
+    recording,
+    refounding,
+    rotation_checks,
+)
+from storectl.cluster.diagnosis import KINDS, Commands
+from storectl.cluster.discovery import Discovery, Node, Probe
+from storectl.cluster.member_list import Address
+from storectl.cluster.member_state import MemberState, Problem
+from storectl.cluster.operations import RecoveryRecord, RefoundingRecord
+from storectl.cluster.ping import Cause
+from storectl.cluster.recovery import inventory, plan, writes
+from storectl.cluster.recovery.inventory import Inventory, Replica
+from storectl.cluster.survey import Survey
+from storectl.commands import member, recover, snapshot, verify
+from storectl.database import Login
 from storectl.errors import CommandError
 from storectl.files import write_file
-from storectl.cluster.recovery import plan, survey, writes
-from storectl.cluster.recovery.survey import Node, Survey
+from storectl.pki import issuing, pem
 from storectl.pki.rotation import Rotation
 
-SEED = int(os.environ.get("STORE_SEED", "1"))
+SEED = int(os.environ["SEED"])
 ROUNDS = int(os.environ.get("FUZZ_ROUNDS", "2000"))
-ADDRESSES = {name: (name, 5432) for name in "abc"}
+ADDRESSES = {name: Address(name, 5432) for name in "abc"}
 
 
 def cluster_id(time, *, recovered=True, family=b"same"):
@@ -44,20 +57,118 @@ OLD, NEW = cluster_id(1, recovered=False), cluster_id(2)
 OTHER = cluster_id(3, recovered=False, family=b"else")
 
 
-def node(name, times, cluster=OLD, *, state="follower", serves=False, problem=None, **data):
+def node(name, times, cluster=OLD, *, state="active", serves=False, problem=None, **data):
     """times has the proposer's time of each write, from index 1."""
     last = len(times)
-    status = {"state": state, "problem": problem, "cluster_id": cluster}
-    status |= {"last_index": last, "applied_index": last}
+    status = MemberState(name, state, cluster_id=cluster, last_index=last, applied_index=last)
+    status = replace(status, problems=[problem] if problem else [])
     known = dict(enumerate(times, 1))
     fields = {"applied": last, "chain": hash(tuple(times)), "times": known} | data
     held = writes.Writes(**fields)
-    return Node(name, ADDRESSES[name], MagicMock(), name, ADDRESSES, None, status, serves, held)
+    return Replica(name, ADDRESSES[name], MagicMock(), status, ADDRESSES, None, serves, held)
 
 
-def make(*nodes, source=None, recorded=()):
-    failures = {name: "down" for name in ADDRESSES if name not in [each.name for each in nodes]}
-    return plan.make(Survey(list(nodes), failures, {}, set(recorded)), source)
+def make(*nodes, source=None, recorded=(), cause=Cause.SILENT):
+    failures = {
+        name: Probe({}, error=OSError(), cause=cause)
+        for name in ADDRESSES
+        if name not in [each.name for each in nodes]
+    }
+    return plan.make(Inventory(list(nodes), failures, {}, set(recorded)), source)
+
+
+def request_for(source, confirm):
+    return recover.Request(Login({}), source, 60, False, True, confirm, Mock())
+
+
+def answer(name, cluster=OLD, *, plan=None, members="abc", **state):
+    """Return what a survey learns from a member."""
+    rows = {n: {"address": ADDRESSES[n], "is_self": n == name, "connected": False} for n in members}
+    status = MemberState(name, "active", cluster_id=cluster, **state)
+    session = Mock(**{"value.return_value": None})
+    return Node(session, status, name, 1, rows, ADDRESSES, operations.Records(plan))
+
+
+def survey_of(*nodes, cause=Cause.SILENT):
+    """The user has named the first node."""
+    probes = {at: Probe({}, error=OSError("down"), cause=cause) for at in ADDRESSES.values()}
+    probes |= {ADDRESSES[each.name]: Probe({}, node=each) for each in nodes}
+    return Survey(Login({}), probes, [probes[ADDRESSES[nodes[0].name]]])
+
+
+def old_member(*readings):
+    """Return a session with release 0.3.  A reading is a state, a cluster ID and a problem."""
+    numbers = ("node_id", "term", "last_index", "commit_index", "applied_index")
+    fixed = dict.fromkeys(numbers, 1) | {"name": "a", "leader": None, "is_standby": False}
+    fixed["status"] = "CRITICAL"
+    rows = [
+        [fixed | {"state": state, "cluster_id": its, "problem": problem, "message": problem}]
+        for state, its, problem in readings
+    ]
+    return Mock(**{"value.return_value": None, "rows.side_effect": rows})
+
+
+class Surveys(unittest.TestCase):
+    PLAN = RefoundingRecord("restore 00", "a", 1, {"a": "host=a", "b": "host=b"}, [], [OLD])
+
+    def test_only_the_founder_confirms_an_operation(self):
+        def confirmations(*nodes):
+            return [each.is_confirmed for each in survey_of(*nodes).unfinished]
+
+        plan, other = self.PLAN, answer("b", plan=self.PLAN)
+        self.assertEqual(confirmations(other, answer("a", plan=plan)), [True])
+        self.assertEqual(confirmations(other, answer("a", NEW, plan=plan, node_id=1)), [True])
+        self.assertEqual(confirmations(other), [False])
+        for founder in (
+            answer("a"),
+            answer("a", plan=replace(plan, finished_id=OLD)),
+            answer("a", plan=replace(plan, extension=2)),
+            answer("a", NEW, plan=plan, node_id=4),
+        ):
+            self.assertEqual(confirmations(other, founder), [])
+        self.assertEqual(confirmations(answer("b", plan=plan, members="bc", leader="c")), [])
+
+    def test_cutover_and_restore_do_not_overwrite_each_other(self):
+        purposes = ["restore 00", "advance revisions"]
+        for recorded, wanted in purposes, purposes[::-1]:
+            founder = answer("a", plan=replace(self.PLAN, purpose=recorded))
+            with (
+                patch("storectl.cluster.operations.read", return_value=founder.records),
+                patch.object(Survey, "around", return_value=survey_of(founder)),
+                self.assertRaisesRegex(CommandError, "has not finished"),
+            ):
+                refounding.Refounding(founder.session, wanted)
+
+    def test_election_is_no_change_of_addresses(self):
+        self.assertFalse(survey_of(answer("a"), answer("b")).is_renumbered)
+
+    def test_ping_sends_no_password_of_the_user(self):
+        with patch("ctypes.CDLL") as library:
+            ping.ping({"host": "a", "password": "hunter2"})
+        (conninfo,) = library().PQping.call_args.args
+        self.assertIn(b"password=none", conninfo)
+
+    def test_sentences_of_old_releases(self):
+        for reason, phase, problem in (
+            ("it was removed from its cluster", "removed", Problem("unclassified")),
+            ("its state differs", "detached", Problem("state_diverged")),
+            ("its Raft log is damaged", "detached", Problem("log_damaged")),
+            ("its Raft log has forked from that of", "detached", Problem("log_forked")),
+            ("its data directory was copied", "detached", Problem("data_directory_copied")),
+            (
+                f"its cluster was replaced by the recovered cluster {NEW}",
+                "detached",
+                Problem("cluster_replaced", objects=[NEW]),
+            ),
+        ):
+            session = old_member(("detached", OLD, f"this node is detached: {reason}"))
+            state = member_state.state_of(session)
+            self.assertEqual((state.phase, state.problems), (phase, [problem]))
+
+    def test_codes_are_documented(self):
+        manual = (Path(__file__).parents[2] / "doc/troubleshooting.md").read_text()
+        documented = re.findall(r"^\| `([a-z_]+)` \|", manual, re.MULTILINE)
+        self.assertCountEqual(documented, [code for codes in KINDS.values() for code in codes])
 
 
 class Choice(unittest.TestCase):
@@ -68,6 +179,16 @@ class Choice(unittest.TestCase):
         chosen = make(node("a", [1]), node("b", [1, 2]))
         self.assertEqual((chosen.source.name, chosen.founds), ("b", True))
         self.assertEqual([each.name for each in chosen.rebuilt], ["a"])
+
+    def test_running_server_is_given_up_only_by_name(self):
+        for cause in Cause.TLS, Cause.LOGIN_REFUSED:
+            self.refuses("runs, but refuses", node("a", [1]), cause=cause)
+            self.assertTrue(make(node("a", [1]), cause=cause, source="a").founds)
+
+    def test_removed_member_is_no_source(self):
+        nodes = node("a", [1], state="removed"), node("b", [1])
+        self.assertEqual(make(*nodes).source.name, "b")
+        self.refuses("was removed", *nodes, source="a")
 
     def test_fork_needs_a_choice(self):
         nodes = node("a", [1, 2, 3]), node("b", [1, 4])
@@ -89,7 +210,7 @@ class Choice(unittest.TestCase):
         self.refuses("is not replaced", *nodes, source="b")
 
     def test_diverged_member_is_no_source(self):
-        differing = node("a", [1, 2], state="detached", problem="its state differs")
+        differing = node("a", [1, 2], state="detached", problem=Problem("state_diverged"))
         self.assertEqual(make(differing, node("b", [1, 2])).source.name, "b")
 
     def test_corrupt_member_is_the_last_resort(self):
@@ -106,7 +227,7 @@ class Choice(unittest.TestCase):
         for errors in [], ["bad page"]:
             corrupt = self.compacted("a", [1, 2], 2)
             corrupt.corruption, corrupt.data.errors = "rows are missing", errors
-            stuck = node("b", [1, 2], applied=1, unapplied={2}, problem="its log is damaged")
+            stuck = node("b", [1, 2], applied=1, unapplied={2}, problem=Problem("log_damaged"))
             for other in node("b", [1]), node("b", [1, 5, 6]), stuck:
                 self.assertEqual(make(corrupt, other, source="a").source, corrupt)
             self.refuses("is corrupt", corrupt, node("b", [1, 2, 3]), source="a")
@@ -160,25 +281,25 @@ class Choice(unittest.TestCase):
         self.assertEqual(make(node("a", [1], NEW), recorded=[OLD, NEW]).abandoned, [])
 
     def test_replaced_member_knows_its_successor(self):
-        problem = f"its cluster was replaced by the recovered cluster {NEW}"
+        problem = Problem("cluster_replaced", objects=[NEW])
         retired = node("b", [1], state="detached", problem=problem)
         self.refuses("recovered cluster.*unreachable", retired)
         self.assertEqual(make(node("a", [1], NEW), retired).source.name, "a")
 
     def test_interrupted_recovery_keeps_its_source(self):
         left = node("b", [1])
-        left.intent = {"source": "a"}
+        left.intent = RecoveryRecord("a", 1, ADDRESSES, OLD, 1)
         self.refuses("was interrupted", left)
 
     def test_confirmation_does_not_cover_later_writes(self):
         source, other = node("a", [1, 2], NEW, serves=True), node("b", [1, 3, 4])
-        other.intent = {"source": "a", "cluster_id": OLD, "last_index": 3, "source_index": 2}
+        other.intent = RecoveryRecord("a", 2, ADDRESSES, OLD, 3)
         self.assertEqual(make(source, other).source, source)
-        other.intent["last_index"] = 2
+        other.intent = replace(other.intent, last_index=2)
         self.refuses("separate clusters", source, other)
 
     def test_prompt_names_only_real_losses(self):
-        found = Survey([node("a", [1]), node("b", [1, 2])], {}, {})
+        found = Inventory([node("a", [1]), node("b", [1, 2])], {}, {})
         self.assertRegex(recover.prompt(plan.make(found, "a"), found), "loses are discarded")
         self.assertRegex(recover.prompt(plan.make(found, "b"), found), "^No write")
 
@@ -224,7 +345,7 @@ class Choice(unittest.TestCase):
             self.refuses("forked", node("a", [1, 2, 3]), self.compacted("b", times, 2))
 
     def test_corrupt_log_confirms_nothing(self):
-        source = node("a", [1, 2], applied=1, unapplied={2}, problem="its log is damaged")
+        source = node("a", [1, 2], applied=1, unapplied={2}, problem=Problem("log_damaged"))
         self.assertTrue(plan.loss(source, self.compacted("b", [1, 2], 2)))
 
     def test_predecessor_loses_nothing_that_it_has_compacted(self):
@@ -318,53 +439,60 @@ class Records(unittest.TestCase):
 class Waiting(unittest.TestCase):
     def test_restarting_workers_are_awaited(self):
         problem = "this node is detached: it was replaced"
-        stopped = {"state": "detached", "cluster_id": None}
-        restarting = stopped | {"problem": f"{problem}; the raft worker is not running"}
-        session = Session.__new__(Session)
-        session.rows = Mock(
-            side_effect=[[restarting], [stopped | {"cluster_id": OLD, "problem": problem}]]
-        )
+        restarting = ("detached", None, f"{problem}; the raft worker is not running")
         retired = node("a", [1])
-        retired.session = session
-        survey.confirm_quorum(retired, 60)
+        retired.session = old_member(restarting, ("detached", OLD, problem))
+        inventory.confirm_quorum(retired, 60)
         self.assertEqual((retired.cluster_id, retired.is_active), (OLD, False))
 
     def test_crash_recovery_is_awaited(self):
-        recovering = psycopg2.OperationalError("FATAL:  the database system is starting up")
-        with patch.object(survey, "Session", side_effect=[recovering, "the session"]):
-            self.assertEqual(survey.reach("a", {}, 60), "the session")
+        surveys = [survey_of(answer("a"), cause=Cause.STARTING), survey_of(answer("a"))]
+        with patch.object(Survey, "take", side_effect=surveys):
+            self.assertIs(inventory.settled_survey(Login({}), 60), surveys[1])
 
-    def test_passing_warnings_are_awaited(self):
-        rebuilt, warning = node("a", [1]), {"status": "WARNING", "message": "stale"}
-        rebuilt.session.status.side_effect = [warning, warning, *[{"status": "OK"}] * 2]
-        with patch.object(recover, "warn") as warn:
-            recover.await_health([rebuilt], 60)
-            warn.assert_not_called()
-            rebuilt.session.status.side_effect = lambda: warning
-            recover.await_health([rebuilt], 0)
-            warn.assert_called_once_with('"a" reports: stale')
+    def test_member_whose_query_fails_is_not_given_up(self):
+        survey = survey_of(answer("a"), cause=Cause.QUERY_FAILED)
+        self.assertRaisesRegex(OSError, "down", inventory.unsettled, survey)
+
+    def test_server_that_has_just_started_is_reached(self):
+        session = Mock(side_effect=[psycopg2.OperationalError(), "the session"])
+        with patch.multiple(discovery, Session=session, find_cause=lambda *_: Cause.LOGIN_REFUSED):
+            self.assertEqual(Discovery({}, 60, False, None).connect(Probe({})), "the session")
+
+    def test_only_passing_warnings_are_awaited(self):
+        passing, lasting = (
+            MemberState("a", health="WARNING", message=code, problems=[Problem(code)])
+            for code in ("member_silent", "certificate_expiring")
+        )
+        states, warn = Mock(side_effect=[passing, passing, lasting, lasting]), Mock()
+        with patch.multiple(recover, state_of=states, warn=warn):
+            recover.await_health([node("a", [1])], 60)
+            warn.assert_called_once_with('"a" reports: certificate_expiring')
+            states.side_effect = lambda _: passing
+            recover.await_health([node("a", [1])], 0)
+            warn.assert_called_with('"a" reports: member_silent')
 
     def test_changed_stakes_are_confirmed_again(self):
         """A member gets another write after the first confirmation."""
-        surveys = [Survey([node("a", [1]), node("b", t)], {}, {}) for t in ([1, 2], [1, 2, 3])]
-        options = Namespace(source="a", dry_run=False, yes=False)
+        surveys = [Inventory([node("a", [1]), node("b", t)], {}, {}) for t in ([1, 2], [1, 2, 3])]
         steps = dict.fromkeys(("show", "progress", "execute"), Mock())
         confirm = Mock(side_effect=[None, CommandError("not confirmed")])
+        request = request_for("a", confirm)
         with (
-            patch.object(survey, "take", side_effect=surveys),
-            patch.multiple(recover, confirm=confirm, stop=Mock(return_value=False), **steps),
+            patch.object(inventory, "take", side_effect=surveys),
+            patch.multiple(recover, stop=Mock(return_value=False), **steps),
         ):
-            self.assertRaisesRegex(CommandError, "not confirmed", recover.recover, options, {})
+            self.assertRaisesRegex(CommandError, "not confirmed", recover.recover, request, {})
 
     def test_confirmation_covers_no_other_source(self):
         """A member overtakes the chosen one while the prompt is open."""
-        surveys = [Survey([node("a", [1, 2]), node("b", t)], {}, {}) for t in ([1], [1, 2, 3])]
-        options, stop = Namespace(source=None, dry_run=False, yes=False), Mock()
+        surveys = [Inventory([node("a", [1, 2]), node("b", t)], {}, {}) for t in ([1], [1, 2, 3])]
+        request, stop = request_for(None, Mock()), Mock()
         with (
-            patch.object(survey, "take", side_effect=surveys),
-            patch.multiple(recover, stop=stop, confirm=Mock(), show=Mock(), progress=Mock()),
+            patch.object(inventory, "take", side_effect=surveys),
+            patch.multiple(recover, stop=stop, show=Mock(), progress=Mock()),
         ):
-            self.assertRaisesRegex(CommandError, "changed meanwhile", recover.recover, options, {})
+            self.assertRaisesRegex(CommandError, "changed meanwhile", recover.recover, request, {})
         stop.assert_not_called()
 
     def test_serving_member_of_an_old_version_is_not_discarded(self):
@@ -375,14 +503,14 @@ class Waiting(unittest.TestCase):
 
     def test_abandoning_is_confirmed(self):
         """Nothing is founded or rebuilt."""
-        found = Survey([node("b", [1], serves=True)], {}, {}, {NEW})
-        options = Namespace(source="b", dry_run=False, yes=False)
+        found = Inventory([node("b", [1], serves=True)], {}, {}, {NEW})
         confirm = Mock(side_effect=CommandError("not confirmed"))
+        request = request_for("b", confirm)
         with (
-            patch.object(survey, "take", return_value=found),
-            patch.multiple(recover, confirm=confirm, show=Mock(), progress=Mock()),
+            patch.object(inventory, "take", return_value=found),
+            patch.multiple(recover, show=Mock(), progress=Mock()),
         ):
-            self.assertRaisesRegex(CommandError, "not confirmed", recover.recover, options, {})
+            self.assertRaisesRegex(CommandError, "not confirmed", recover.recover, request, {})
 
 
 class Neighbors(unittest.TestCase):
@@ -390,17 +518,17 @@ class Neighbors(unittest.TestCase):
         lost, differing = MagicMock(), MagicMock()
         lost.rows.side_effect = psycopg2.OperationalError("connection lost")
         differing.rows.return_value = [{"name": "app", "value": "read"}]
-        with patch("storectl.cluster.access.warn") as warn:
-            warn_of_drift(MagicMock(), [lost, differing])
+        with patch.object(access, "warn") as warn, patch.object(access, "state_of"):
+            access.warn_of_drift(MagicMock(), [lost, differing])
         self.assertRegex(str(warn.call_args_list), "(?s)could not compare.*for: app")
 
     def test_replace_keeps_the_right_cluster(self):
-        def check(own, its, state="leader", listed=None):
+        def check(own, its, state="active", listed=None):
             bundle = Mock(cluster_id=listed, accepts=lambda each: each == listed)
             change = Mock(bundle=bundle)
             change.session.cluster_id.return_value = own
-            change.session.status.return_value = {"name": "a"}
-            member.Change.check_direction(change, Mock(status=lambda: {"state": state}), its)
+            with patch.object(member, "state_of", return_value=MemberState("a", state)):
+                member.Change.check_direction(change, Mock(), its)
 
         check(NEW, OLD)
         check(OLD, NEW, "detached")
@@ -410,7 +538,9 @@ class Neighbors(unittest.TestCase):
 
     def test_copy_does_not_resume_beside_its_original(self):
         change = Mock(current={"node_id": 2}, is_at=lambda _: False, is_healthy=lambda: True)
-        target = Mock(status=lambda: {"node_id": 2, "problem": COPIED})
+        target = Mock()
+        copied = MemberState("b", node_id=2, problems=[Problem("data_directory_copied")])
+        self.enterContext(patch.object(member, "state_of", return_value=copied))
         self.enterContext(patch.object(member, "confirm"))
         with self.assertRaisesRegex(CommandError, "still runs"):
             member.resume_copy(change, target, Member.parse("b"))
@@ -420,24 +550,21 @@ class Neighbors(unittest.TestCase):
         target.run_long.assert_called_once()
 
     def test_grants_reach_no_other_cluster(self):
-        def server(name, its):
-            return Mock(cluster_id=lambda: its, status=lambda: {"name": name, "cluster_id": its})
-
-        own = server("a", OLD)
-        own.to_all_members = lambda: ({"a": own, "b": server("b", OTHER)}, [])
-        self.assertEqual(member.own_members(own), ({"a": own}, ["b"]))
-        self.assertEqual(grant.reach_members(own), ({"a": own}, ["b"]))
+        own = answer("a")
+        survey = survey_of(own, answer("b", OTHER), answer("c", None))
+        self.assertEqual(survey.members_of(own), ({"a": own.session}, ["b", "c"]))
+        self.assertEqual(survey.members_of(own, or_empty=True)[1], ["b"])
 
     def test_nothing_is_discarded_for_a_source_without_quorum(self):
         source, target = Mock(is_serving=lambda: False), Mock()
         with self.assertRaisesRegex(CommandError, "not serving"):
-            rebuilding.rebuild(source, target, Namespace(yes=True, timeout=0))
+            rebuilding.admit(source, target, 0, discard=True)
         self.assertEqual(target.mock_calls, [])
 
     def test_plan_of_a_restore_has_no_password(self):
         own = {"name": "a", "is_self": True, "conninfo": "host=a password=hunter2"}
         founder = Mock(members=lambda: [own], rows=lambda _: [{"extension": 1, "cluster_id": OLD}])
-        with patch.object(refounding, "declared_names"):
+        with patch.object(refounding, "settled_state_of"):
             made = refounding.Refounding.make_plan(Mock(founder=founder), None)
         self.assertEqual(made.addresses, {"a": "host=a"})
 
@@ -452,7 +579,7 @@ class Neighbors(unittest.TestCase):
         def hint(*verdicts):
             rows = [dict.fromkeys(verify.COLUMNS, "a") | {"agrees": each} for each in verdicts]
             connect = Mock(return_value=Mock(members=list, run_long=lambda *_: rows))
-            with patch.multiple(verify, connect=connect, report=Mock()):
+            with patch.multiple(verify, connect=connect, check_unfinished=Mock(), report=Mock()):
                 with self.assertRaises(CommandError) as caught:
                     verify.run(None)
             return caught.exception.hint
@@ -465,12 +592,11 @@ class Neighbors(unittest.TestCase):
         self.assertEqual(commands.here("recover"), "storectl recover --dsn host=a")
 
     def test_status_lets_no_member_weaken_tls(self):
-        session = MagicMock(status=lambda: {"name": "a", "message": ""})
-        session.rows.return_value = [{"is_standby": False, "version": "0.3", "declared": ""}]
-        session.members.return_value = [{"name": "b", "conninfo": "host=b sslmode=disable"}]
-        with patch.object(status_survey, "Session", return_value=session):
-            found = status_survey.Survey.inspect(Mock(timeout=1), Mock())
-        self.assertEqual(found.members["b"]["options"], {"host": "b"})
+        finder = Mock(probes={}, shared={"sslmode": "verify-full"})
+        Discovery.visit(finder, ADDRESSES["b"], "host=b sslmode=disable")
+        finder.start.assert_called_once_with(
+            {"host": "b", "port": "5432", "sslmode": "verify-full"}
+        )
 
 
 class Backups(unittest.TestCase):
@@ -540,7 +666,10 @@ class Directory(unittest.TestCase):
         rotation.begin(None)
         rotation.enter("reissue")
         rotation.enter("drop")
-        checks, obstacle = Mock(rotation=rotation), rotation_checks.Survey.connection_obstacle
+        checks, obstacle = (
+            Mock(rotation=rotation),
+            rotation_checks.RotationChecks.connection_obstacle,
+        )
         checks.refusals.side_effect = [{"PostgreSQL": None}, {"PostgreSQL": "unknown ca"}]
         self.assertIsNone(obstacle(checks, None))
         checks.refusals.side_effect = [{"PostgreSQL": None}] * 2
@@ -558,8 +687,11 @@ class Directory(unittest.TestCase):
     def test_rotation_cuts_off_no_unlisted_member(self):
         rotation, session = Rotation(self.path, 365), Mock(members=lambda: [{"name": "b"}])
         rotation.begin(None)
-        with patch.object(rotation_checks, "Session", return_value=session):
-            self.assertRaisesRegex(CommandError, "members: b", rotation_checks.Survey, rotation)
+        survey = Mock(listed=ADDRESSES, find=lambda *_: Mock(session=session))
+        with patch.object(Survey, "take", return_value=survey):
+            self.assertRaisesRegex(
+                CommandError, "members: b", rotation_checks.RotationChecks, rotation
+            )
 
 
 def corrupt(rng, data):

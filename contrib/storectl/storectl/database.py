@@ -1,12 +1,13 @@
 """Connections to members."""
 
+import logging
 import os
-import re
 from argparse import Namespace
 from collections.abc import Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import contextmanager, suppress
-from dataclasses import replace
+from dataclasses import dataclass, field, replace
+from pathlib import Path
 from typing import Any
 
 import psycopg2
@@ -17,11 +18,12 @@ from storectl.bundle import Bundle
 from storectl.errors import CommandError, Exit
 from storectl.output import progress, warn
 
+log = logging.getLogger(__name__)
+
 Row = dict[str, Any]
 
-DETACHED = re.compile("this node (is detached|was removed)")
-RESTARTING = "the raft worker is not running"
 ADDRESS_OPTIONS = ("host", "hostaddr", "port", "dbname")
+LOGGED_OPTIONS = (*ADDRESS_OPTIONS, "user", "service")
 
 # A database's owner chooses the defaults of these settings, also for a superuser's session.
 SETTINGS = """
@@ -38,6 +40,47 @@ SETTINGS = """
 
 class NoStoreError(psycopg2.OperationalError):  # type: ignore[misc]
     """The server responds, but lacks the extension."""
+
+    @classmethod
+    def of(cls, session: "Session") -> "NoStoreError":
+        database = session.connection.info.dbname
+        return cls(f'extension "store" is not installed in database "{database}"')
+
+
+@dataclass(frozen=True)
+class Login:
+    """How to reach a cluster, as --dsn and --certs say."""
+
+    parameters: dict[str, str] = field(repr=False)
+    bundle: Bundle | None = None
+
+    @classmethod
+    def of(cls, options: Namespace) -> "Login":
+        given = parse_dsn(options.dsn)
+        if options.certs:
+            return cls.certified(Bundle.load(options.certs), **given)
+        if not ("service" in given or os.environ.keys() & {"PGDATABASE", "PGSERVICE"}):
+            given.setdefault("dbname", "postgres")
+        return cls(given)
+
+    @classmethod
+    def certified(cls, bundle: Bundle, **given: str) -> "Login":
+        return cls({"dbname": bundle.database} | bundle.credentials() | given, bundle)
+
+    @property
+    def is_direct(self) -> bool:
+        """Tell whether the user has named a server, which is then used whatever its cluster is."""
+        return self.bundle is None or bool(self.parameters.keys() & {"host", "hostaddr"})
+
+    @property
+    def certs(self) -> Path | None:
+        return self.bundle.directory if self.bundle else None
+
+
+def address_options(conninfo: str) -> dict[str, str]:
+    """A member announces its address.  It has no say in how we authenticate it."""
+    address = parse_dsn(conninfo)
+    return {key: value for key, value in address.items() if key in ADDRESS_OPTIONS}
 
 
 def describe(error: Exception) -> str:
@@ -78,6 +121,7 @@ class Session:
     def __init__(self, parameters: Mapping[str, str], *, bare: bool = False) -> None:
         self.parameters = dict(parameters)
         self.preamble = ""  # SET LOCAL commands, which a pooler cannot pass on to other clients
+        self.is_confidential = False
         defaults = {
             "fallback_application_name": "storectl",
             "connect_timeout": os.environ.get("PGCONNECT_TIMEOUT", "10"),
@@ -85,6 +129,8 @@ class Session:
             "keepalives_interval": "5",
         }
         keywords: dict[str, Any] = {**defaults, **parameters, "client_encoding": "UTF8"}
+        shown = (f"{key}={parameters[key]}" for key in LOGGED_OPTIONS if key in parameters)
+        log.debug("connecting to %s", " ".join(shown))
         self.connection: Any = psycopg2.connect(**keywords)
         if self.connection.get_parameter_status("standard_conforming_strings") != "on":
             # psycopg2 chooses its quoting when it connects, and poolers refuse startup options.
@@ -95,8 +141,7 @@ class Session:
         self.connection.notices = NoticePrinter()
         self.rows(SETTINGS)
         if not (bare or self.has_extension()):
-            database = self.connection.info.dbname
-            raise NoStoreError(f'extension "store" is not installed in database "{database}"')
+            raise NoStoreError.of(self)
 
     def rows(self, query: object, *arguments: object) -> list[Row]:
         return self.named_rows(query, arguments)
@@ -105,6 +150,8 @@ class Session:
         self, query: object, arguments: Mapping[str, object] | tuple[object, ...]
     ) -> list[Row]:
         """Like rows(), but also for parameters of the form %(name)s."""
+        if isinstance(query, str) and not self.is_confidential and log.isEnabledFor(logging.DEBUG):
+            log.debug("%s", " ".join(query.split()))
         with self.connection.cursor() as cursor:
             cursor.execute(f"{self.preamble}{query}" if self.preamble else query, arguments or None)
             names = [column.name for column in cursor.description or ()]
@@ -142,7 +189,11 @@ class Session:
                     "SET LOCAL log_statement = none; SET LOCAL log_min_duration_statement = -1;"
                     " SET LOCAL log_min_messages = fatal"
                 )
-            yield
+            self.is_confidential = True
+            try:
+                yield
+            finally:
+                self.is_confidential = False
 
     def is_superuser(self) -> bool:
         return bool(self.connection.get_parameter_status("is_superuser") == "on")
@@ -163,14 +214,6 @@ class Session:
 
     def has_extension(self) -> bool:
         return self.version() is not None
-
-    def status(self) -> Row:
-        (row,) = self.rows("SELECT s.*, h.* FROM store.status s, store.health() h")
-        # The view also says "detached" while the workers restart, as they do during a join.
-        problem = row["problem"] or ""
-        if row["state"] == "detached" and (RESTARTING in problem or not DETACHED.search(problem)):
-            row["state"] = "starting"
-        return row
 
     def begin_reading(self) -> int:
         """Return a revision to read at: the cluster's latest, or that of a physical standby."""
@@ -197,33 +240,16 @@ class Session:
             " FROM store.members m, store.status s ORDER BY m.name"
         )
 
-    def to_member(self, member: Row, credentials: Mapping[str, str] | None = None) -> "Session":
-        """Connect to one of members(), by default with the credentials of this session."""
-        return self if member["is_self"] else self.to_address(member["conninfo"], credentials)
-
     def to_address(
         self, conninfo: str, credentials: Mapping[str, str] | None = None, *, bare: bool = False
     ) -> "Session":
-        # A member announces its address.  It has no say in how we authenticate it.
-        address = parse_dsn(conninfo)
         own = credentials or self.parameters
         return Session(
             {"port": "5432", "dbname": self.connection.info.dbname}
             | {key: value for key, value in own.items() if key not in ADDRESS_OPTIONS}
-            | {key: value for key, value in address.items() if key in ADDRESS_OPTIONS},
+            | address_options(conninfo),
             bare=bare,
         )
-
-    def to_all_members(self) -> tuple[dict[str, "Session"], list[str]]:
-        """Return sessions by member name, and the names of the members that are unreachable."""
-        sessions, unreachable = {}, []
-        for member in self.members():
-            try:
-                sessions[member["name"]] = self.to_member(member)
-            except psycopg2.OperationalError as error:
-                warn(f"{member['name']}: {describe(error)}")
-                unreachable.append(member["name"])
-        return sessions, unreachable
 
     def is_serving(self) -> bool:
         """Tell whether the node is a member that can reach a majority."""
@@ -259,7 +285,7 @@ def choose_member(bundle: Bundle, given: Mapping[str, str]) -> Session:
     failures = []
     for member in bundle.members:
         try:
-            session = Session(bundle.address(member) | bundle.credentials() | dict(given))
+            session = Session(bundle.address(member) | dict(given))
             cluster_id = session.cluster_id()
         except psycopg2.OperationalError as error:
             failures.append(f"\n{member.name}: {describe(error)}")
@@ -281,14 +307,8 @@ def choose_member(bundle: Bundle, given: Mapping[str, str]) -> Session:
 
 
 def connect(options: Namespace) -> Session:
-    """Connect as --dsn and --certs say.  A host in --dsn is used whatever its cluster is."""
-    given = parse_dsn(options.dsn)
-    if options.certs is None:
-        if not ("service" in given or os.environ.keys() & {"PGDATABASE", "PGSERVICE"}):
-            given.setdefault("dbname", "postgres")
-        return Session(given)
-
-    bundle = Bundle.load(options.certs)
-    if given.keys() & {"host", "hostaddr"}:
-        return Session({"dbname": bundle.database} | bundle.credentials() | given)
-    return choose_member(bundle, given)
+    """Connect to one member.  Commands that concern all members take a survey instead."""
+    login = Login.of(options)
+    if login.bundle and not login.is_direct:
+        return choose_member(login.bundle, login.parameters)
+    return Session(login.parameters)

@@ -7,23 +7,25 @@ use JSON::PP;
 use KeyObjects;
 use PostgreSQL::Test::Utils;
 use StoreCluster;
-use Storectl qw(capture succeeds fails);
+use Storectl qw(storectl succeeds fails);
+use StorectlAdvice qw(await_code);
 use StorectlGuards qw(refuses files);
 use Test::More;
 
 my $cluster = StoreCluster->new(steady => 1, conf => 'fsync = off');
 my ($one, $two, $three) = my @nodes = $cluster->nodes;
 my $file = PostgreSQL::Test::Utils::tempdir() . '/backup';
-my ($python) = slurp_file((capture(qw(sh -c), 'command -v storectl'))[1] =~ s/\n//r) =~ /^#!(.*)/;
 local $ENV{PGPASSFILE} = $one->basedir . '/passfile';
 
 sub sql { my ($node, $query) = @_; return $node->safe_psql('postgres', $query) }
+
+sub login { my ($node) = @_; return ('--dsn', $node->connstr('postgres') . ' user=peer') }
 
 sub on
 {
 	my ($node, @arguments) = @_;
 
-	return [ 'snapshot', @arguments, '--dsn', $node->connstr('postgres') . ' user=peer' ];
+	return [ 'snapshot', @arguments, login($node) ];
 }
 
 sub restore { my ($node) = @_; return on($node, 'restore', $file, '--yes') }
@@ -31,10 +33,8 @@ sub restore { my ($node) = @_; return on($node, 'restore', $file, '--yes') }
 sub killed_after
 {
 	my ($pattern, $node) = @_;
-	my ($status, undef, $err) = capture(split(q{ }, $python),
-		"$ENV{TESTDIR}/test/tap/lib/kill_after.py", $pattern, @{ restore($node) });
 
-	return is($status, 'signal 9', "killed after $pattern") || diag($err);
+	return StorectlAdvice::killed_after($pattern, @{ restore($node) });
 }
 
 sub put
@@ -75,6 +75,13 @@ killed_after('ALTER DATABASE', $one);
 killed_after('remove_member', $one);
 killed_after('remove_member', $two);
 is(voters(), 1, 'the cluster has forgotten two members');
+for my $node (@nodes)
+{
+	my ($repair) = await_code('restore_unfinished', login($node));
+	is("@$repair[0 .. 2]", "snapshot restore $file", 'status finds it through ' . $node->name);
+}
+fails([ qw(grant app monitor --create), login($one) ], 4, qr/not granted on node2, node3/,
+	'grant knows the removed members too');
 killed_after('restore_snapshot.*false', $three);
 
 put($one, $_, 2) for qw(changed later);
@@ -134,5 +141,18 @@ killed_after('remove_member', $one);
 put($one, 'early', 1);
 refuses(sub { contents($one) }, restore($one), 1, qr/has data/, 'a cluster that got data');
 is(voters(), 3, 'the removed member is back');
+
+# The operator gives up a lost member, and then the restore.
+recreate($_) for @nodes;
+$cluster->join_node($_, $one) for $two, $three;
+killed_after('remove_member.*node3', $one);
+$three->stop;
+succeeds([ qw(member remove node3 --yes), login($one) ], 'a member that only the plan knows');
+my @give_up = (
+	qw(recover --from node1 --timeout), $PostgreSQL::Test::Utils::timeout_default, login($one));
+refuses(\&voters, \@give_up, 5, qr/restore is given up/, 'giving up needs a confirmation');
+succeeds([ @give_up, '--yes' ], 'giving up');
+is(voters(), 2, 'brings back the other member');
+unlike((storectl('status', login($two)))[2], qr/_unfinished/, 'and ends the restore');
 
 done_testing();

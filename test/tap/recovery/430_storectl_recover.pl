@@ -36,7 +36,8 @@ crash('b');
 StoreCluster::poll('a notices the loss of quorum',
 	sub { sql('a', 'SELECT leader IS NULL FROM store.status') eq 't' });
 
-like(join('', capture(qw(storectl status))), qr/init .*If its disk is lost, first restore the/s,
+like(join('', capture(qw(storectl status), @recover[ 1, 2 ])),
+	qr/init .*If its disk is lost, first restore the/s,
 	'status says that an empty member cannot join now');
 my $out = refuses(sub { cluster_of('a') }, [@recover], 5, qr/not confirmed/, 'no confirmation');
 like($out, qr/Writes known only to b, c are lost/, 'the unreachable members are named');

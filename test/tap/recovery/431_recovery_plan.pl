@@ -4,21 +4,22 @@ use strict;
 use warnings;
 
 use PostgreSQL::Test::Utils;
+use Seed qw(seed);
 use Storectl qw(capture succeeds);
 use Test::More;
 
 my $top = $ENV{TESTDIR};
 local $ENV{PYTHONPATH} = "$top/contrib/storectl";
-local $ENV{STORE_SEED} = $ENV{STORE_SEED} // int(rand(1_000_000));
+my $seed = seed();
 local $ENV{CA_DIRECTORY} = PostgreSQL::Test::Utils::tempdir;
 
 succeeds([ 'certs', '-d', $ENV{CA_DIRECTORY}, 'a=127.0.0.1' ], 'a CA to corrupt');
-for my $group (qw(Choice Records Waiting Neighbors Backups Directory Fuzzing))
+for my $group (qw(Surveys Choice Records Waiting Neighbors Backups Directory Fuzzing))
 {
 	my ($status, undef, $err) =
 	  capture('/usr/bin/python3', '-B', "$top/test/storectl/test_recovery.py", $group);
 	is($status, 0, join ' ', $group, $err =~ /^(?:FAIL|ERROR): (\w+)/mg)
-	  or diag("STORE_SEED=$ENV{STORE_SEED}\n$err");
+	  or diag("SEED=$seed\n$err");
 }
 
 done_testing();

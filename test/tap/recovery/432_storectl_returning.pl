@@ -104,7 +104,7 @@ refuses($directory, [ @recover, '--yes' ], 3, qr/recovered cluster.*are unreacha
 start('a');
 await('a', 'SELECT store.barrier() > 0');
 succeeds([ @recover, qw(--yes --from a) ], 'the returning members are rebuilt');
-succeeds(['status'], 'the cluster is healthy at once');
+succeeds([ 'status', @recover[ 1, 2 ] ], 'the cluster is healthy at once');
 
 # The replaced cluster elects a leader while the recovered one is down.
 crash(qw(b c));

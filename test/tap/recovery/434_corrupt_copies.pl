@@ -87,6 +87,7 @@ succeeds(save('a', '--history'), 'a sound member is saved');
 is(sql('a', 'SELECT count(*) > 0 FROM store.export()'), 't', 'and exported without a warning');
 
 my @etcdctl = (program('etcdctl'), "--cacert=$top/certs/ca.crt",
+	(map { "--$_-timeout=${PostgreSQL::Test::Utils::timeout_default}s" } qw(dial command)),
 	"--cert=$top/certs/admin/client.crt", "--key=$top/certs/admin/client.key",
 	'--endpoints=' . sql('a', 'SELECT store_internal.raft_client_urls()'));
 for my $loss ([ resources => q{name = 'old'} ], [ keys => 'true' ],

@@ -113,6 +113,8 @@ is(sql('c', q{SELECT count(*) FROM pg_policy WHERE 'app'::regrole = ANY (polrole
 
 sql('b', q{SELECT store.remove_member('c')});
 health_warns('a', qr/"c" .* is not a member/, 'health warns of a missing voter');
+my $has_codes = sub { (storectl(@status))[1] =~ /^c .*\bremoved, .*member_not_voting\]$/m };
+ok(StoreCluster::poll('the codes', $has_codes), 'status shows the codes of a member and its own');
 succeeds([ repair_of('c', 'missing voter'), '--yes' ], 'the hint brings back a missing voter');
 is_healthy('the repaired cluster is healthy');
 

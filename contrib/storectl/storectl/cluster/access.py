@@ -4,17 +4,17 @@ Statements for role settings are built here, because a member at 0.2 returns uns
 """
 
 import re
-from argparse import Namespace
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
 import psycopg2
 from psycopg2.sql import SQL, Literal
 
+from storectl.cluster.member_state import state_of
 from storectl.cluster.portability import Dialect
 from storectl.database import Row, Session, describe
 from storectl.errors import CommandError
-from storectl.output import confirm, warn
+from storectl.output import warn
 
 # In version 0.2, store.export_access() pastes a role's own search_path into its statement.
 # Statements for settings are therefore never taken from a member.  This query yields those of
@@ -95,14 +95,14 @@ def missing(wanted: list[Row], present: list[Row]) -> list[Row]:
     return [row for row in wanted if row["statement"] not in statements]
 
 
-def check_role_clashes(target: Session, wanted: list[Row], options: Namespace) -> None:
+def check_role_clashes(target: Session, wanted: list[Row], confirm: Callable[[str], None]) -> None:
     """Ask before taking over roles that an existing server has for other purposes."""
     names = {row["name"] for row in wanted if row["kind"] == "role"}
     if target.has_extension():
         names -= {row["name"] for row in export(target).rows}
     query = "SELECT string_agg(rolname, ', ') FROM pg_roles WHERE rolname = ANY (%s)"
     if clashes := target.value(query, list(names)):
-        confirm(options, f"These existing roles get the cluster's passwords and grants: {clashes}.")
+        confirm(f"These existing roles get the cluster's passwords and grants: {clashes}.")
 
 
 def warn_of_drift(source: Session, others: Iterable[Session]) -> None:
@@ -116,8 +116,8 @@ def warn_of_drift(source: Session, others: Iterable[Session]) -> None:
             if other.cluster_id() and (differing := grants(source) ^ grants(other)):
                 roles = ", ".join(sorted({name for name, _ in differing}))
                 warn(
-                    f'grants and password hashes are copied from "{source.status()["name"]}",'
-                    f' but differ on "{other.status()["name"]}" for: {roles}\n'
+                    f'grants and password hashes are copied from "{state_of(source).name}",'
+                    f' but differ on "{state_of(other).name}" for: {roles}\n'
                     "Repeat the grant, revocation or password change that a member missed. Until"
                     " then, revoked access can return, and a new member may not become ready."
                 )

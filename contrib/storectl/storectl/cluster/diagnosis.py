@@ -5,7 +5,6 @@ open which of two histories is to be kept, and membership is not changed without
 command has --yes, and the advice says which data a command discards.
 """
 
-import re
 import shlex
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -14,22 +13,47 @@ from pathlib import Path
 
 from psycopg2.extensions import make_dsn, parse_dsn
 
-from storectl.bundle import host_and_port
-from storectl.cluster.survey import SEED, Address, Node, Probe, Survey
+from storectl.cluster.discovery import Node, Probe
+from storectl.cluster.member_list import SEED, Address
+from storectl.cluster.member_state import FORKED, GRANTS_DIFFER, Phase
+from storectl.cluster.ping import Cause
+from storectl.cluster.survey import Survey
 from storectl.cluster_id import succeeds
 from storectl.database import NoStoreError
 
 COMPARES = "It shows which writes each choice loses, and asks before it changes anything."
+WAIT = "Wait for it. If this lasts, see its server log."
+# Each code belongs to a kind, which --json shows too.  doc/troubleshooting.md explains the codes.
+KINDS = {
+    "access": ("query_failed",),
+    "certificate": ("certificate_expired", "certificate_expiring"),
+    "fork": ("history_forked",),
+    "grants": ("grants_differ",),
+    "member list": ("directory_outdated", "member_list_outdated"),
+    "mirror": ("mirror_stalled",),
+    "missing voter": (
+        *("extension_missing", "member_is_learner", "member_is_standby", "member_not_voting"),
+        *("login_refused", "member_starting", "member_unreachable"),
+    ),
+    "no leader": ("addresses_changed", "cluster_not_formed", "no_leader", "standby_not_promoted"),
+    "no quorum": ("no_quorum",),
+    "second cluster": ("directory_of_other_cluster", "former_cluster_running", "second_cluster"),
+    "unfinished operation": ("cutover_unfinished", "recovery_unfinished", "restore_unfinished"),
+}
 
 
 @dataclass(frozen=True)
 class Finding:
     member: str
-    kind: str
+    code: str
     message: str
     command: str | None = None
     host: str | None = None  # where to run the command, if not here
     advice: str | None = None
+
+    @property
+    def kind(self) -> str:
+        return next(kind for kind, codes in KINDS.items() if self.code in codes)
 
 
 @dataclass(frozen=True)
@@ -55,7 +79,6 @@ class Commands:
         self.authority = (self.bundle and self.bundle.authority) or Path("certs")
         given = parse_dsn(dsn)
         self.given = {key: value for key, value in given.items() if "password" not in key}
-        self.is_direct = certs is None or bool(given.keys() & {"host", "hostaddr"})
 
     def enter_at(self, address: Address) -> None:
         """Address commands to another server than the one that the user has named."""
@@ -77,34 +100,22 @@ class Commands:
         """Spell a member for "storectl member", keeping the etcd port that it is listed with."""
         members = self.bundle.members if self.bundle else []
         etcd = "".join(f":{member.etcd_port}" for member in members if member.name == name)
-        return f"{name}={host_and_port(*address)}{etcd}"
+        return f"{name}={address}{etcd}"
 
 
 class Diagnosis:
     def __init__(self, survey: Survey, commands: Commands) -> None:
         self.survey = survey
         self.commands = commands
-        self.active = [node for node in survey.nodes if node.is_active]
-        ids = {node.facts["cluster_id"] for node in self.active}
-        # The cluster to keep is known only if all others are its predecessors.
-        self.rivals = sorted(id for id in ids if not any(succeeds(other, id) for other in ids))
-        current = [node for node in self.active if node.facts["cluster_id"] in self.rivals]
-        self.reference = max(current or survey.nodes, key=self.authority_of)
-        self.cluster_id = self.reference.facts["cluster_id"]
-        self.peers = [node for node in current if node.facts["cluster_id"] == self.cluster_id]
+        self.reference, self.peers = survey.reference, survey.peers
+        self.cluster_id = str(self.reference.state.cluster_id)
         self.members = self.reference.members
-        self.has_leader = self.reference.is_active and self.reference.facts["state"] == "leader"
+        self.has_leader = self.reference.state.is_active and self.reference.state.role == "leader"
+        # The members that an unfinished operation has yet to bring back.
+        self.awaited = {n: at for each in survey.unfinished for n, at in each.members.items()}
         self.places = self.find_places()
-        entry = next((probe.node for probe in survey.entries if probe.node), None)
-        if commands.is_direct and self.peers and entry not in self.peers:
+        if survey.named and self.peers and survey.named[0] not in self.peers:
             commands.enter_at(survey.address_of(self.reference))
-
-    @staticmethod
-    def authority_of(node: Node) -> tuple[bool, int, int]:
-        """Rank servers by how current their membership is."""
-        facts = node.facts
-        leads = facts["state"] == "leader" and facts["status"] != "CRITICAL"
-        return leads, facts["term"], 2 * facts["last_index"] + (facts["state"] == "leader")
 
     def find_places(self) -> list[Place]:
         survey = self.survey
@@ -112,11 +123,13 @@ class Diagnosis:
         declared = [(name, member["address"]) for name, member in self.members.items()]
         # A clone can answer under the name of a member that does not.
         names = {p.name for p in places if p.name not in self.members or p.node in self.peers}
-        names |= {name for name, address in declared if self.answers_as(name, address)}
+        names |= {name for name, address in declared if self.survey.find(name, address)}
         for node in self.peers:
             declared += node.declared.items()
-        declared += survey.listed.items()
-        for node in self.active:
+        declared += [*survey.listed.items(), *self.awaited.items()]
+        if survey.is_renumbered:
+            declared = [*survey.listed.items(), *declared]
+        for node in self.survey.active:
             declared += [(name, member["address"]) for name, member in node.members.items()]
             declared += node.declared.items()
         for name, address in declared:
@@ -125,21 +138,20 @@ class Diagnosis:
                 places.append(Place(name, address, None, survey.probes[address]))
         return sorted(places, key=lambda place: (place.name, place.address))
 
-    def answers_as(self, name: str, address: Address) -> bool:
-        node = self.survey.node_at(address)
-        return node is not None and node.name == name
-
     def is_wanted(self, name: str) -> bool:
         """Tell a missing member from a removed one that a few stale lists still have."""
         lists = [node.declared for node in self.peers if set(node.declared) - {SEED}]
-        if name in self.members:
+        if name in self.members or name in self.awaited:
             return True
         if not lists:
             return name in self.survey.listed
         return 2 * sum(name in declared for declared in lists) >= len(lists)
 
     def findings(self) -> list[Finding]:
-        found = [*self.certificates(), *self.unreachable()]
+        found = [*self.certificates(), *self.unreachable(), *self.operations()]
+        # An operation explains the other differences, and repairing those would work against it.
+        if any(operation.is_confirmed for operation in self.survey.unfinished):
+            return found
         if conflicts := list(self.conflicts()):
             return found + conflicts
         if not self.has_leader:
@@ -147,18 +159,30 @@ class Diagnosis:
         found += [*self.outsiders(), *self.stale_lists(), *self.directory(), *self.grants()]
         return found + list(self.mirrors())
 
+    def operations(self) -> Iterator[Finding]:
+        for operation in self.survey.unfinished:
+            founder, command, advice = operation.founder, None, operation.advice
+            if operation.is_confirmed and operation.command:
+                command = self.commands.here(*operation.command)
+                advice = "If it is still running, wait for it instead."
+            if operation.is_confirmed and operation.kind != "recovery":
+                advice += f" To give it up: {self.commands.here('recover', '--from', founder)}"
+            code = f"{operation.kind}_unfinished"
+            yield Finding(founder, code, operation.message, command, advice=advice)
+
     def mirrors(self) -> Iterator[Finding]:
         advice = (
-            'Check its source, and start its "storectl mirror" again. If it is obsolete,'
-            " --remove deletes the mirror and its keys."
+            'Check its source, and start its "storectl mirror" again, or repeat an interrupted'
+            " --cutover. If it is obsolete, --remove deletes the mirror and its keys."
         )
-        for prefix in self.reference.facts.get("stalled_mirrors", []):
+        stalled = self.reference.state.problem("mirror_stalled")
+        for prefix in stalled.objects if stalled else []:
             message = f'the mirror of "{prefix}" is stalled'
-            yield Finding(self.reference.name, "mirror", message, advice=advice)
+            yield Finding(self.reference.name, "mirror_stalled", message, advice=advice)
 
     def certificates(self) -> Iterator[Finding]:
         for place in self.places:
-            facts = place.node.facts if place.node else {}
+            facts = place.node.details if place.node else {}
             if place.probe and place.probe.expired:
                 message = place.probe.reason
             elif facts.get("expires_soon"):
@@ -166,13 +190,17 @@ class Diagnosis:
                 message = f'a certificate of "{place.name}" {verb}'
             else:
                 continue
+            code = (
+                "certificate_expired" if facts.get("has_expired", True) else "certificate_expiring"
+            )
             advice = "Then copy each directory to its member or client."
             renew, init = self.commands.certificates("--renew"), self.commands.init(place.name)
-            yield Finding(place.name, "certificate", message, renew, advice=advice)
-            yield Finding(place.name, "certificate", message, init, place.address.host)
+            yield Finding(place.name, code, message, renew, advice=advice)
+            yield Finding(place.name, code, message, init, place.address.host)
 
     def unreachable(self) -> Iterator[Finding]:
         commands = self.commands
+        may_admit = self.has_leader and all(each.has_founded for each in self.survey.unfinished)
         for place in self.places:
             name, probe = place.name, place.probe
             if probe is None or probe.expired or not self.is_wanted(name):
@@ -188,72 +216,91 @@ class Diagnosis:
                 advice = "If its disk is lost, first restore the quorum." if is_member else ""
             if probe.error is not None and getattr(probe.error, "pgcode", None):
                 advice = "The role needs the monitor grant on every member."
-                yield Finding(name, "access", f'could not query "{name}"', advice=advice)
-            elif isinstance(probe.error, NoStoreError) and self.has_leader:
+                yield Finding(name, "query_failed", f'could not query "{name}"', advice=advice)
+            elif probe.cause is Cause.STARTING:
+                message = f'the server of "{name}" is starting or stopping'
+                yield Finding(name, "member_starting", message, advice=WAIT)
+            elif isinstance(probe.error, NoStoreError) and may_admit:
                 message = f'"{name}" does not have the extension'
-                yield Finding(name, "missing voter", message, self.admission(place))
+                yield Finding(name, "extension_missing", message, self.admission(place))
             elif name in self.survey.listed:
                 init = commands.init(name)
-                yield Finding(name, "missing voter", message, init, place.address.host, advice)
-            elif self.survey.bundle and not is_member and self.has_leader:
-                yield Finding(name, "missing voter", message, self.admission(place), None, advice)
+                yield Finding(name, "member_unreachable", message, init, place.address.host, advice)
+            elif self.survey.bundle and not is_member and may_admit:
+                yield Finding(
+                    name, "member_unreachable", message, self.admission(place), None, advice
+                )
+            elif probe.cause.is_refusal:
+                message = f'the server of "{name}" refuses the connection'
+                advice = "Check the role, its password or certificate, and pg_hba.conf there."
+                yield Finding(name, "login_refused", message, advice=advice)
             else:
                 advice = f"Start its server. {advice}".strip()
-                yield Finding(name, "missing voter", message, advice=advice)
+                yield Finding(name, "member_unreachable", message, advice=advice)
 
     def conflicts(self) -> Iterator[Finding]:
         """Find histories between which only the operator can choose."""
-        recover = self.commands.here("recover")
+        recover, active = self.commands.here("recover"), self.survey.active
         for node in self.survey.nodes:
-            if "has forked" in f"{node.problem} {node.facts['message']}":
+            if node.state.problem(*FORKED):
                 message = "the histories of the members have forked"
-                yield Finding(node.name, "fork", message, recover, advice=COMPARES)
-        if len(self.rivals) > 1:
+                yield Finding(node.name, "history_forked", message, recover, advice=COMPARES)
+        if len(self.survey.rivals) > 1:
             sides = (
-                f"{id} on {quoted([n.name for n in self.active if n.facts['cluster_id'] == id])}"
-                for id in self.rivals
+                f"{id} on {quoted([n.name for n in active if n.state.cluster_id == id])}"
+                for id in self.survey.rivals
             )
-            message = f"there are {len(self.rivals)} clusters: {'; '.join(sides)}"
-            for node in self.active:
-                yield Finding(node.name, "second cluster", message, recover, advice=COMPARES)
+            message = f"there are {len(self.survey.rivals)} clusters: {'; '.join(sides)}"
+            for node in self.survey.active:
+                yield Finding(node.name, "second_cluster", message, recover, advice=COMPARES)
             return
         recorded = self.survey.bundle.cluster_id if self.survey.bundle else None
-        others = {recorded, *(node.facts["cluster_id"] for node in self.survey.nodes)}
+        others = {recorded, *(node.state.cluster_id for node in self.survey.nodes)}
         for other in sorted(filter(None, others)):
             if self.peers and succeeds(other, self.cluster_id):
                 message = f"cluster {self.cluster_id} still runs, but was recovered as {other}"
                 advice = f"First start the members of the recovered cluster. {COMPARES}"
                 for node in self.peers:
-                    yield Finding(node.name, "second cluster", message, recover, advice=advice)
+                    yield Finding(
+                        node.name, "former_cluster_running", message, recover, advice=advice
+                    )
 
     def no_leader(self) -> Iterator[Finding]:
         voters = [name for name, member in self.members.items() if member["role"] == "voter"]
         present = [node.name for node in self.peers if node.name in voters]
         recover, advice = self.commands.here("recover"), COMPARES
-        if 2 * len(present) > len(voters):
+        if any(place.node is None for place in self.places):
+            advice = f"Do this only if the other members cannot be started. {COMPARES}"
+        if self.survey.is_renumbered:
+            message = "the members have new addresses, so they cannot find each other"
+            yield Finding(self.reference.name, "addresses_changed", message, recover, advice=advice)
+        elif 2 * len(present) > len(voters):
             message = "a majority of the voters runs, but has no leader"
-            advice = "If this lasts, check the network between them, and store.members.last_error."
-            yield Finding(self.reference.name, "no leader", message, advice=advice)
-        elif standbys := [node for node in self.survey.nodes if node.facts["is_standby"]]:
+            advice = (
+                "If this lasts, check the network between them, and store.members.last_error."
+                f" If their former addresses are gone for good: {recover}"
+            )
+            yield Finding(self.reference.name, "no_leader", message, advice=advice)
+        elif standbys := [node for node in self.survey.nodes if node.state.phase == Phase.STANDBY]:
             advice = f"To recover from it, call pg_promote() there, and run: {recover}"
             for node in standbys:
-                yield Finding(node.name, "no leader", f'"{node.name}" is a standby', advice=advice)
-        elif not any(node.facts["cluster_id"] for node in self.survey.nodes):
+                yield Finding(
+                    node.name, "standby_not_promoted", f'"{node.name}" is a standby', advice=advice
+                )
+        elif not any(node.state.cluster_id for node in self.survey.nodes):
             message = "no server that responds has joined a cluster"
             advice = "A new cluster forms when all its members run."
-            yield Finding(self.reference.name, "no leader", message, advice=advice)
-        else:
-            if any(place.node is None for place in self.places):
-                advice = f"Do this only if the other members cannot be started. {COMPARES}"
+            yield Finding(self.reference.name, "cluster_not_formed", message, advice=advice)
+        elif not any(p.probe and p.probe.cause is Cause.STARTING for p in self.places):
             message = "no quorum is reachable"
-            yield Finding(self.reference.name, "no quorum", message, recover, advice=advice)
+            yield Finding(self.reference.name, "no_quorum", message, recover, advice=advice)
 
     def admission(self, place: Place) -> str:
         """Return the command that makes a server a member, with the data of the others."""
         member = self.members.get(place.name)
         if member and member["address"] == place.address:
             return self.commands.here("member", "replace", place.name)
-        has_data = place.node and place.node.facts["state"] != "unjoined"
+        has_data = place.node and place.node.state.phase != Phase.UNJOINED
         verb = "replace" if member or has_data else "add"
         return self.commands.here("member", verb, self.commands.entry(place.name, place.address))
 
@@ -263,18 +310,20 @@ class Diagnosis:
             name, node = place.name, place.node
             if node is None:
                 continue
-            member, other = self.members.get(name), node.facts["cluster_id"]
+            member, other = self.members.get(name), node.state.cluster_id
             is_foreign = other not in (None, self.cluster_id)
             is_surplus = not self.is_wanted(name) or any(
                 peer is not node and peer.name == name for peer in self.peers
             )
-            if node in self.peers and member and member["node_id"] == node.facts["node_id"]:
+            if node in self.peers and member and member["node_id"] == node.state.node_id:
                 if member["role"] != "voter":
                     advice = "It becomes a voter when it has caught up; see store.progress_copy."
-                    yield Finding(name, "missing voter", f'"{name}" is a learner', advice=advice)
-            elif is_surplus and is_foreign and node.is_active:
+                    yield Finding(
+                        name, "member_is_learner", f'"{name}" is a learner', advice=advice
+                    )
+            elif is_surplus and is_foreign and node.state.is_active:
                 message = f'"{name}" at {place.address} runs the former cluster {other}'
-                yield Finding(name, "second cluster", message, advice="Stop its server.")
+                yield Finding(name, "former_cluster_running", message, advice="Stop its server.")
             elif is_surplus:
                 continue
             elif is_foreign:
@@ -283,20 +332,21 @@ class Diagnosis:
                     f"This keeps cluster {self.cluster_id}, and discards the writes that only"
                     f' "{name}" has. To compare the two first: {self.commands.here("recover")}'
                 )
-                yield Finding(name, "second cluster", message, self.admission(place), None, advice)
-            elif node.facts["is_standby"]:
+                yield Finding(name, "second_cluster", message, self.admission(place), None, advice)
+            elif node.state.phase == Phase.STANDBY:
                 advice = "Promote it with pg_promote() to rebuild it, or stop it."
-                yield Finding(name, "missing voter", f'"{name}" is a standby', advice=advice)
-            elif node.facts["state"] == "starting":
+                yield Finding(name, "member_is_standby", f'"{name}" is a standby', advice=advice)
+            elif node.state.phase == Phase.STARTING:
                 # It has not been compared with the others, and may hold writes that they lack.
-                advice = "If this lasts, see its server log."
-                yield Finding(name, "missing voter", f'"{name}" is starting', advice=advice)
+                yield Finding(name, "member_starting", f'"{name}" is starting', advice=WAIT)
             else:
                 advice = "This discards its data." if other else "It may still join by itself."
                 if member is None:
                     advice += f" To do without it: {self.commands.here('member', 'remove', name)}"
-                message = f'"{name}" is not a voter: it is {node.facts["state"]}'
-                yield Finding(name, "missing voter", message, self.admission(place), None, advice)
+                message = f'"{name}" is not a voter: it is {node.state.role}'
+                yield Finding(
+                    name, "member_not_voting", message, self.admission(place), None, advice
+                )
 
     def faults_of(self, declared: dict[str, Address]) -> str:
         """Say how a member list differs from the cluster."""
@@ -307,7 +357,7 @@ class Diagnosis:
             name
             for name, member in self.members.items()
             if declared.get(name, member["address"]) != member["address"]
-            and not self.answers_as(name, declared[name])
+            and not self.survey.find(name, declared[name])
         ]
         faults = {"lacks": lacking, "still has": surplus, "has a wrong address for": moved}
         return " and ".join(f"{verb} {quoted(names)}" for verb, names in faults.items() if names)
@@ -328,7 +378,7 @@ class Diagnosis:
                 faults = "differs from the leader's" if is_sound else ""
             if faults:
                 message = f'store.initial_cluster on "{node.name}" {faults}'
-                yield Finding(node.name, "member list", message, self.synchronization())
+                yield Finding(node.name, "member_list_outdated", message, self.synchronization())
 
     def directory(self) -> Iterator[Finding]:
         bundle, name = self.survey.bundle, self.reference.name
@@ -339,15 +389,15 @@ class Diagnosis:
             command = self.commands.here("member", "sync", "--from", name, "--new-cluster")
             message = f"{bundle.directory} is for cluster {recorded}, not {self.cluster_id}"
             advice = f"Do this only if cluster {recorded} is gone; otherwise start its members."
-            yield Finding(name, "second cluster", message, command, advice=advice)
+            yield Finding(name, "directory_of_other_cluster", message, command, advice=advice)
         elif faults := self.faults_of(self.survey.listed):
-            yield Finding(name, "member list", f"{bundle.directory} {faults}", command)
+            yield Finding(name, "directory_outdated", f"{bundle.directory} {faults}", command)
 
     def grants(self) -> Iterator[Finding]:
         for node in self.peers:
-            match = re.search(r'member "([^"]*)", unlike on member "(.*?)"', node.facts["message"])
-            if match and self.members.keys() >= {*match.groups()}:
-                lacking, holding = match.groups()
+            problem = node.state.problem(*GRANTS_DIFFER)
+            if problem and self.members.keys() >= {*problem.members}:
+                lacking, holding = problem.members
                 # Only the operator knows whether a grant or a revocation was missed.
                 sync = partial(self.commands.here, "member", "sync", "--from")
                 advice = (
@@ -355,5 +405,5 @@ class Diagnosis:
                     f' If "{holding}" missed a revocation, run "{sync(lacking)}".'
                     " A repair shows within 30 s."
                 )
-                yield Finding(lacking, "grants", "roles or grants differ", advice=advice)
+                yield Finding(lacking, "grants_differ", "roles or grants differ", advice=advice)
                 return

@@ -6,7 +6,7 @@ extension together with the roles and grants that the other members have, and re
 
 import http.client
 import ssl
-from argparse import Namespace
+from collections.abc import Callable
 from contextlib import closing
 
 import psycopg2
@@ -14,10 +14,14 @@ from psycopg2.sql import SQL, Identifier
 
 from storectl.bundle import ADMIN_ROLE, CERTIFICATE_GROUP, PASSWORD_GROUP, PEER_ROLE, Bundle
 from storectl.cluster import access, member_list
+from storectl.cluster.discovery import Node, Probe
+from storectl.cluster.member_list import Address
+from storectl.cluster.member_state import GRANTS_DIFFER, Phase, settled_state_of, state_of
+from storectl.cluster.survey import Survey
 from storectl.cluster_id import succeeds
-from storectl.database import Row, Session, describe
-from storectl.errors import CommandError
-from storectl.output import progress, wait_for, warn
+from storectl.database import Login, Session, describe
+from storectl.errors import CommandError, Exit
+from storectl.output import progress, warn
 
 ROLES = {
     PEER_ROLE: "LOGIN",
@@ -25,77 +29,70 @@ ROLES = {
     CERTIFICATE_GROUP: "NOLOGIN",
     PASSWORD_GROUP: "NOLOGIN",
 }
-COPIED = "its data directory was copied"
-VOTER_STATES = ("leader", "follower", "candidate")
 
 
 def not_ready(session: Session) -> str | None:
-    status = session.status()
-    if status["state"] == "detached":
-        hint = f'Rebuild it with "storectl member replace {status["name"]}".'
-        if COPIED in (status["problem"] or ""):
+    state = state_of(session)
+    if state.is_out:
+        hint = f'Rebuild it with "storectl member replace {state.name}".'
+        if state.problem("data_directory_copied"):
             hint += (
                 ' If you are moving it, repeat "storectl member move" instead.'
                 ' If the cluster is gone, run "storectl recover".'
             )
-        raise CommandError(status["problem"] or status["message"], hint)
-    if status["status"] != "CRITICAL" and status["state"] in VOTER_STATES:
+        raise CommandError(state.message, hint)
+    if state.health != "CRITICAL" and state.is_voter:
         return None
-    if ", unlike on member " in status["message"]:
-        return f"{status['message']}; first repeat the grant or revocation that a member missed"
+    if state.problem(*GRANTS_DIFFER):
+        return f"{state.message}; first repeat the grant or revocation that a member missed"
     copying = session.value(
         "SELECT 'receiving a snapshot, ' || pg_size_pretty(bytes_done) || ' so far'"
         " FROM store.progress_copy WHERE direction = 'receiving'"
     )
-    return str(copying or status["problem"] or status["message"])
+    return str(copying or state.message)
 
 
 class Enrollment:
-    def __init__(self, session: Session, bundle: Bundle, options: Namespace) -> None:
+    def __init__(
+        self,
+        session: Session,
+        bundle: Bundle,
+        source: Bundle,
+        confirm: Callable[[str], None],
+        timeout: float,
+    ) -> None:
+        """The bundle is the installed one.  Its source can have older or newer addresses."""
         self.session = session
+        self.source = source
         # "storectl init" records the ID last, so its absence marks an unfinished enrollment.
         self.is_first = Bundle.load(bundle.directory).cluster_id is None
-        self.addresses = {member.name: (member.host, member.port) for member in bundle.members}
+        self.names = {member.name for member in bundle.members}
         self.bundle = bundle
-        self.options = options
-        self.needs_access = not session.has_extension() or self.settled_state() == "unjoined"
+        self.confirm = confirm
+        self.needs_access = (
+            not session.has_extension()
+            or settled_state_of(session, timeout).phase == Phase.UNJOINED
+        )
         self.donor: Session | None = None  # a voter of the cluster, preferably its leader
         self.voters: list[Session] = []
-        self.absent: dict[str, str] = {}  # why each of these members does not respond
+        self.absent: dict[str, Probe] = {}
+        self.is_renumbered = False
 
-    def settled_state(self) -> str:
-        status: Row = {}
-
-        def starting() -> str | None:
-            status.update(self.session.status())
-            return status["message"] if status["state"] == "starting" else None
-
-        wait_for(starting, self.options.timeout)
-        return str(status["state"])
-
-    def survey(self) -> None:
-        self.donor, self.absent = None, {}
-        states = set()
-        voters = []
-        for name, (host, port) in self.addresses.items():
-            if name == self.bundle.name:
-                continue
-            address = {"host": host, "port": str(port), "dbname": self.bundle.database}
-            try:
-                peer = Session(address | self.bundle.credentials())
-                status = peer.status()
-            except psycopg2.Error as error:
-                self.absent[name] = describe(error)
-                continue
-            states.add(status["state"])
-            if status["state"] in VOTER_STATES:
-                rank = (self.bundle.accepts(status["cluster_id"]), status["state"] == "leader")
-                voters.append((rank, peer))
-        self.voters = [peer for _, peer in voters]
-        if voters:
-            self.donor = max(voters, key=lambda voter: voter[0])[1]
-        if not self.absent and states <= {"unjoined"}:
+    def look_around(self) -> Survey:
+        local = Node.inspect(self.session)
+        also = member_list.listed(self.source).values()
+        survey = Survey.take(Login.certified(self.bundle), local=local, also=also)
+        others = [node for node in survey.nodes if node.name != self.bundle.name]
+        lacking = self.names - {self.bundle.name, *(node.name for node in others)}
+        addresses = survey.listed | {n: at for n, at in local.known if n not in survey.listed}
+        self.absent = {name: survey.probes[at] for name, at in addresses.items() if name in lacking}
+        voters = sorted((node for node in others if node.state.is_voter), key=survey.preference_for)
+        self.voters = [node.session for node in voters]
+        self.donor = self.voters[-1] if voters else None
+        self.is_renumbered = survey.is_renumbered
+        if not self.absent and all(node.state.phase == Phase.UNJOINED for node in others):
             self.needs_access = False  # a new cluster has nothing to copy
+        return survey
 
     def warn_of_other_address(self, donor: Session) -> None:
         """Do not refuse: after "storectl certs NAME=HOST", the donor's list is the outdated one."""
@@ -118,7 +115,7 @@ class Enrollment:
             wanted = access.export(self.donor)
             access.warn_of_drift(self.donor, self.voters)
             foreign = [row for row in wanted.rows if row["name"] not in ROLES]
-            access.check_role_clashes(session, foreign, self.options)
+            access.check_role_clashes(session, foreign, self.confirm)
         with session.transaction():
             access.create_extension(session, wanted)
             for role, attributes in ROLES.items():
@@ -138,25 +135,25 @@ class Enrollment:
 
     def awaits_others(self) -> bool:
         """Tell whether the member cannot become ready before more members are started."""
-        if self.donor is None and self.needs_access:
+        if self.is_renumbered or (self.donor is None and self.needs_access):
             return bool(self.absent)
-        reachable = len(self.addresses) - len(self.absent)
+        reachable = len(self.names) - len(self.absent)
         return reachable <= len(self.absent) and not_ready(self.session) is not None
 
     def learn_members(self) -> None:
         """With an outdated bundle, the server joins members that the bundle does not list."""
         actual = member_list.actual(self.session) if self.session.cluster_id() else {}
-        if actual.items() - self.addresses.items():
-            self.needs_access |= self.is_first and not actual.keys() <= self.addresses.keys()
-            self.addresses |= actual
-            self.survey()
+        if actual.keys() - self.names:
+            self.needs_access |= self.is_first
+            self.names |= actual.keys()
+            self.look_around()
 
     def announce_address(self) -> None:
         """The server advertises its own entry, which ALTER SYSTEM may hold from before a move."""
         member = self.bundle.member
         entries = member_list.parse(member_list.declared(self.session))
         if entries.get(member.name) != (member.host, member.port):
-            entries[member.name] = (member.host, member.port)
+            entries[member.name] = Address(member.host, member.port)
             member_list.declare(self.session, member_list.unparse(entries))
 
     def address_obstacle(self) -> str | None:
@@ -175,15 +172,19 @@ class Enrollment:
             entries = {name: at for name, at in theirs.items() if self.is_first or name in own}
         member = self.bundle.member
         entries = entries | member_list.actual(self.session)
-        entries[member.name] = (member.host, member.port)
+        entries[member.name] = Address(member.host, member.port)
         if entries != own:
             member_list.declare(self.session, member_list.unparse(entries))
 
     def obstacle(self) -> str | None:
+        if self.is_renumbered and self.look_around().is_renumbered and not self.absent:
+            message = "all members have new addresses, so they cannot find each other"
+            hint = 'Run "storectl recover", which keeps their data.'
+            raise CommandError(message, hint, Exit.UNAVAILABLE)
         try:
             self.learn_members()
             if self.needs_access:
-                self.survey()
+                self.look_around()
             if self.needs_access and self.donor:
                 self.provision()
             if reason := not_ready(self.session) or self.address_obstacle():
@@ -199,7 +200,7 @@ class Enrollment:
             return describe(error)
 
     def check_same_cluster(self) -> None:
-        if self.donor and self.donor.status()["cluster_id"] != self.session.status()["cluster_id"]:
+        if self.donor and self.donor.cluster_id() != self.session.cluster_id():
             own, other = str(self.session.cluster_id()), str(self.donor.cluster_id())
             is_recorded = self.bundle.cluster_id is not None and self.bundle.accepts(own)
             if succeeds(own, other) or (is_recorded and not succeeds(other, own)):

@@ -1,33 +1,56 @@
 """The member list of a server: its setting store.initial_cluster."""
 
 import re
+from typing import NamedTuple
 
 from psycopg2.extensions import parse_dsn
 
-from storectl.bundle import HOST_NAME, host_and_port, is_ip_address
-from storectl.database import Session
+from storectl.bundle import HOST_NAME, Bundle, host_and_port, is_ip_address
+from storectl.database import Row, Session
 from storectl.output import wait_for
 
-Address = tuple[str, int]
-
+# While "storectl member" admits a node, its list has only this entry, which is no member's name.
+SEED = "_seed"
 # The server has validated the setting; see src/common/initial_cluster.c.
 ENTRY = re.compile(r"([^=,\s]+)=(?:\[([^\]]+)\]|([^:,\s]+))(?::([0-9]+))?")
 
 
+class Address(NamedTuple):
+    host: str
+    port: int
+
+    @classmethod
+    def of(cls, options: dict[str, str]) -> "Address":
+        port = options.get("port", "")
+        host = options.get("host") or options.get("hostaddr", "")
+        return cls(host, int(port) if port.isdecimal() else 5432)
+
+    def __str__(self) -> str:
+        return host_and_port(self.host, self.port)
+
+
 def address_of(conninfo: str) -> Address:
-    options = parse_dsn(conninfo)
-    return options.get("host") or options.get("hostaddr", ""), int(options.get("port", 5432))
+    return Address.of(parse_dsn(conninfo))
+
+
+def is_connected(member: Row) -> bool:
+    """Tell whether a server reaches the member in this row of its store.members."""
+    return bool(member["connected"] and not member["last_error"])
+
+
+def listed(bundle: Bundle | None) -> dict[str, Address]:
+    return {m.name: Address(m.host, m.port) for m in bundle.members} if bundle else {}
 
 
 def parse(text: str) -> dict[str, Address]:
     return {
-        name: (bracketed or host, int(port or 5432))
+        name: Address(bracketed or host, int(port or 5432))
         for name, bracketed, host, port in ENTRY.findall(text)
     }
 
 
 def unparse(entries: dict[str, Address]) -> str:
-    return ",".join(f"{name}={host_and_port(*address)}" for name, address in entries.items())
+    return ",".join(f"{name}={address}" for name, address in entries.items())
 
 
 def declared(session: Session) -> str:
@@ -38,7 +61,7 @@ def actual(session: Session) -> dict[str, Address]:
     """Return the membership, without addresses that a list cannot hold, such as sockets."""
     members = {member["name"]: address_of(member["conninfo"]) for member in session.members()}
     return {
-        name: (host, port)
+        name: Address(host, port)
         for name, (host, port) in members.items()
         if is_ip_address(host) or HOST_NAME.fullmatch(host)
     }

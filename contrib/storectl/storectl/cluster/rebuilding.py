@@ -1,11 +1,10 @@
 """Makes one running server a voter of a serving member's cluster, and verifies that it is."""
 
-from argparse import Namespace
-
 import psycopg2
 
-from storectl.cluster import access, member_list
+from storectl.cluster import access, member_list, operations
 from storectl.cluster.enrollment import not_ready
+from storectl.cluster.member_state import state_of
 from storectl.database import Session, describe
 from storectl.errors import CommandError, Exit
 from storectl.output import progress, wait_for
@@ -16,12 +15,12 @@ def not_a_voter(source: Session, target: Session) -> str | None:
     try:
         if reason := not_ready(target):
             return reason
-        status = target.status()
-        if status["cluster_id"] != source.cluster_id():
-            return f'"{status["name"]}" belongs to cluster {status["cluster_id"]}'
+        state = state_of(target)
+        if state.cluster_id != source.cluster_id():
+            return f'"{state.name}" belongs to cluster {state.cluster_id}'
         voters = [member["node_id"] for member in source.members() if member["role"] == "voter"]
-        if status["node_id"] not in voters:
-            return f'"{status["name"]}" is not a voter yet'
+        if state.node_id not in voters:
+            return f'"{state.name}" is not a voter yet'
         target.rows("SELECT store.barrier()")
     except psycopg2.Error as error:
         # Joining truncates the store's tables under our statements.
@@ -41,10 +40,11 @@ def stop_other_cluster(source: Session, target: Session) -> None:
         target.rows("SELECT store.detach(%s)", other)
 
 
-def admit(source: Session, target: Session, options: Namespace, *, discard: bool) -> None:
-    """Give the target the source's roles, grants, member list and data.
+def admit(source: Session, target: Session, timeout: float, *, discard: bool) -> None:
+    """Give the target the source's roles, grants, member list and data.  This can be repeated.
 
-    The target may be a bare session.  options needs "yes" and "timeout".
+    Both sessions are a superuser's, and the target's may be bare.  The caller has obtained the
+    confirmations, for clashing roles and for discarding the target's data.
     """
     if not source.is_serving():
         hint = 'Run "storectl status", and repeat the command when the cluster has a quorum.'
@@ -53,11 +53,10 @@ def admit(source: Session, target: Session, options: Namespace, *, discard: bool
     name = target.value("SHOW store.node_name") or target.connection.info.host
     entries = member_list.declared(source)
     wanted = access.export(source)
-    access.check_role_clashes(target, wanted.rows, options)
     is_new = not target.has_extension()
     if is_new:
         # With a list that names a member of a cluster, the node can only join that cluster.
-        seed = {"_seed": member_list.address_of(conninfo)}
+        seed = {member_list.SEED: member_list.address_of(conninfo)}
         member_list.declare(target, entries or member_list.unparse(seed))
     elif discard:
         stop_other_cluster(source, target)
@@ -71,14 +70,6 @@ def admit(source: Session, target: Session, options: Namespace, *, discard: bool
             member_list.declare(target, entries)
         query = "SELECT store.rejoin(%s)" if discard else "SELECT store.join(%s)"
         target.run_long(f'"{name}" is joining the cluster', query, conninfo)
-    wait_for(lambda: not_a_voter(source, target), options.timeout)
+    wait_for(lambda: not_a_voter(source, target), timeout)
     member_list.declare(target, entries)
-
-
-def rebuild(source: Session, target: Session, options: Namespace) -> None:
-    """Discard the target's data, whichever cluster it belongs to, and copy that of the source.
-
-    The caller has chosen the side to keep and obtained the confirmation.  Both sessions are a
-    superuser's.  After an interruption, call this again.
-    """
-    admit(source, target, options, discard=True)
+    operations.write(target, recovery=None)

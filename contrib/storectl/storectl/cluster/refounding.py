@@ -1,9 +1,7 @@
 """Founds a new cluster on one member of a working cluster, and rebuilds the others from it.
 
-Only a cluster's single member can do that, so the others are removed first.  The cluster then
-no longer knows them.  To let an interrupted command continue, every member records the plan
-beforehand, in a setting of its database that only a superuser can change.  The founder's plan
-counts; the others lead to it.  Progress is not recorded, but read from the members' states.
+Only a cluster's single member can do that, so the others are removed first.  To let an
+interrupted command continue, every member records the plan beforehand; see operations.py.
 
     with Refounding(session, "purpose") as job:
         if not job.is_founded:
@@ -12,26 +10,22 @@ counts; the others lead to it.  Progress is not recorded, but read from the memb
         job.finish()
 """
 
-import json
+from collections.abc import Sequence
 from contextlib import closing, suppress
-from dataclasses import asdict, dataclass, replace
+from dataclasses import replace
 from functools import partial
 
 import psycopg2
-from psycopg2.extensions import make_dsn, parse_dsn
-from psycopg2.sql import SQL, Identifier
+from psycopg2.extensions import make_dsn
 
-from storectl.database import ADDRESS_OPTIONS, Session, describe, is_unavailable
+from storectl.cluster import member_list, operations
+from storectl.cluster.member_state import Phase, settled_state_of, state_of
+from storectl.cluster.operations import RefoundingRecord
+from storectl.cluster.survey import check_unfinished
+from storectl.database import Session, address_options, describe, is_unavailable
 from storectl.errors import CommandError, Exit
 from storectl.output import wait_for, warn
 
-SETTING = "storectl.refounding"
-READ_SETTING = """
-    SELECT substr(entry, strpos(entry, '=') + 1)
-    FROM pg_db_role_setting, pg_database AS d, unnest(setconfig) AS entry
-    WHERE (setrole, setdatabase, datname) = (0, d.oid, current_database())
-        AND split_part(entry, '=', 1) = %s
-"""
 IDENTITY = """
     SELECT cluster_id::text, node_id, e.oid::int8 AS extension
     FROM store.status, pg_extension AS e WHERE extname = 'store'
@@ -40,55 +34,27 @@ IDENTITY = """
 LOCK = 0x73746F726563746C
 
 
-@dataclass(frozen=True)
-class Plan:
-    purpose: str
-    founder: str
-    extension: int  # its OID on the founder, which changes if the store is dropped
-    addresses: dict[str, str]  # of all members, by name
-    declared: list[str]  # the names in store.initial_cluster
-    former_ids: list[str]  # the clusters whose members may be rebuilt; the last is being replaced
-    finished_id: str | None = None
-
-    @classmethod
-    def read(cls, session: Session) -> "Plan | None":
-        text = session.value(READ_SETTING, SETTING)
-        try:
-            return cls(**json.loads(text)) if text else None
-        except (ValueError, TypeError):
-            hint = f"Remove it with ALTER DATABASE ... RESET {SETTING}."
-            raise CommandError(f"the setting {SETTING} is malformed", hint) from None
-
-    def write(self, session: Session) -> None:
-        database = Identifier(session.value("SELECT current_database()").replace("%", "%%"))
-        statement = f"SET LOCAL synchronous_commit = on; ALTER DATABASE {{}} SET {SETTING} = %s"
-        session.rows(SQL(statement).format(database), json.dumps(asdict(self)))
-
-
-def is_interrupted(session: Session, purpose: str) -> bool:
-    """Tell whether a command with this purpose has begun and not finished.  Any role can ask."""
-    plan = Plan.read(session)
-    return plan is not None and plan.purpose == purpose and plan.finished_id is None
-
-
-def declared_names(session: Session) -> list[str]:
-    entries = session.value("SHOW store.initial_cluster").split(",")
-    return [entry.partition("=")[0].strip() for entry in entries if entry.strip()]
-
-
 def address_of(conninfo: str) -> str:
     """Drop all but the address, because every role can read the plan."""
-    return str(make_dsn(**{k: v for k, v in parse_dsn(conninfo).items() if k in ADDRESS_OPTIONS}))
+    return str(make_dsn(**address_options(conninfo)))
 
 
 def not_serving(session: Session) -> str | None:
-    return None if session.is_serving() else "{name}: {message}".format_map(session.status())
+    if session.is_serving():
+        return None
+    state = state_of(session)
+    return f"{state.name}: {state.message}"
 
 
 class Refounding:
     """Needs a superuser's session on any member, or on one that an earlier attempt removed."""
 
-    def __init__(self, entry: Session, purpose: str, timeout: float = 600) -> None:
+    def __init__(
+        self, entry: Session, purpose: str, timeout: float = 600, arguments: Sequence[str] = ()
+    ) -> None:
+        """The arguments of a restore are recorded, so that "storectl status" can repeat them."""
+        check_unfinished(entry, lambda other: other.kind != operations.kind_of(purpose))
+        self.arguments = list(arguments)
         self.purpose = purpose
         self.timeout = timeout
         self.others: dict[str, Session] = {}
@@ -98,11 +64,11 @@ class Refounding:
         self.is_recorded = False
         # A session of our own, because closing it releases the lock.
         self.founder = Session(entry.parameters)
-        plan = Plan.read(entry)
-        if plan and not plan.finished_id and plan.founder != entry.status()["name"]:
+        plan = operations.read(entry).refounding
+        if plan and not plan.finished_id and plan.founder != state_of(entry).name:
             self.follow(plan)
         self.lock(self.founder)
-        self.plan = self.make_plan(Plan.read(self.founder))
+        self.plan = self.make_plan(operations.read(self.founder).refounding)
         for name, address in self.plan.addresses.items():
             try:
                 if name != self.plan.founder:
@@ -119,7 +85,7 @@ class Refounding:
         for session in (self.founder, *self.others.values()):
             session.connection.close()
 
-    def follow(self, plan: Plan) -> None:
+    def follow(self, plan: RefoundingRecord) -> None:
         """Move to the founder of a plan, unless it has left and this member serves without it."""
         names = [member["name"] for member in self.founder.members()]
         if plan.founder in names or not self.founder.is_serving():
@@ -132,33 +98,32 @@ class Refounding:
         query = "SELECT pg_try_advisory_lock(%s)"
         wait_for(lambda: None if session.value(query, LOCK) else obstacle, self.timeout)
 
-    def make_plan(self, earlier: Plan | None) -> Plan:
+    def make_plan(self, earlier: RefoundingRecord | None) -> RefoundingRecord:
         """Plan for the current members, and for those that an unfinished plan has removed."""
         if not self.founder.is_serving():
             wait_for(self.founder_obstacle, self.timeout)
         (now,) = self.founder.rows(IDENTITY)
         members = self.founder.members()
-        plan = Plan(
+        plan = RefoundingRecord(
             purpose=self.purpose,
             founder=next(member["name"] for member in members if member["is_self"]),
             extension=now["extension"],
             addresses={member["name"]: address_of(member["conninfo"]) for member in members},
-            declared=declared_names(self.founder),
+            declared=list(member_list.parse(member_list.declared(self.founder))),
             former_ids=[now["cluster_id"]],
         )
         if earlier and earlier.finished_id:
             is_same = (earlier.purpose, earlier.finished_id) == (self.purpose, now["cluster_id"])
             self.is_founded = self.is_finished = is_same
             return plan
-        if not earlier or (earlier.founder, earlier.extension) != (plan.founder, plan.extension):
+        state = settled_state_of(self.founder, self.timeout)
+        if not (earlier and earlier.is_pending_on(state, plan.extension)):
             return plan
-        has_founded = now["cluster_id"] != earlier.former_ids[-1]
-        if has_founded and now["node_id"] != 1:
-            return plan  # it has been rebuilt into another cluster
 
+        has_founded = earlier.has_founded(state)
         self.is_recorded = True
         self.is_founded = has_founded and earlier.purpose == self.purpose
-        # "storectl member remove" gives up a member.
+        # Taking a member off store.initial_cluster gives it up.
         given_up = set(earlier.declared) - set(plan.declared)
         removed = {name: at for name, at in earlier.addresses.items() if name not in given_up}
         is_new_start = has_founded and not self.is_founded
@@ -166,9 +131,9 @@ class Refounding:
         return replace(plan, addresses=removed | plan.addresses, former_ids=former_ids)
 
     def founder_obstacle(self) -> str | None:
-        status = self.founder.status()
-        if status["state"] in ("detached", "unjoined"):
-            message = 'member "{name}" is not serving: {message}'.format_map(status)
+        state = state_of(self.founder)
+        if state.is_out or state.phase == Phase.UNJOINED:
+            message = f'member "{state.name}" is not serving: {state.message}'
             raise CommandError(message, 'See "storectl status".', Exit.UNAVAILABLE)
         return not_serving(self.founder)
 
@@ -178,9 +143,9 @@ class Refounding:
             hint = 'Start them, or give them up with "storectl member remove". Then repeat this.'
             raise CommandError(f"could not reach all members:{reasons}", hint, Exit.UNAVAILABLE)
 
-    def record(self, plan: Plan) -> None:
+    def record(self, plan: RefoundingRecord) -> None:
         for session in (*self.others.values(), self.founder):
-            plan.write(session)
+            operations.write(session, refounding=plan, restore_arguments=self.arguments)
         self.plan, self.is_recorded = plan, True
 
     def found(self, activity: str, query: str, *arguments: object) -> None:
@@ -235,11 +200,11 @@ class Refounding:
         return (identity["cluster_id"], identity["node_id"]) == (self.cluster_id(), ids.get(name))
 
     def rejoin(self, name: str, other: Session) -> None:
-        status = other.status()
-        if self.is_member(name, other) and status["state"] != "detached":
+        state = settled_state_of(other, self.timeout)
+        if self.is_member(name, other) and not state.is_out:
             return
-        is_ours = str(status["cluster_id"]) in (*self.plan.former_ids, self.cluster_id())
-        if not (is_ours or status["state"] == "unjoined"):
+        is_ours = state.cluster_id in (*self.plan.former_ids, self.cluster_id())
+        if not (is_ours or state.phase == Phase.UNJOINED):
             hint = f'To discard its data, run "storectl member replace {name}". Then repeat this.'
             raise CommandError(f'the server of member "{name}" now holds another store', hint)
         conninfo = next(m["conninfo"] for m in self.founder.members() if m["is_self"])

@@ -1,248 +1,221 @@
-"""Asks every server that is declared as a member anywhere what it is.
+"""The one view of a cluster that all administrative commands share.
 
-Members are declared by the certificate directory, and by each server's store.initial_cluster
-and membership.  Every address is probed in a thread of its own as soon as it is known, so that
-silent machines cost one timeout together.  The survey keeps that timeout itself, because
-libpq's covers neither name resolution nor queries.
+A survey tells which servers answer, which of their clusters is the current one, who is missing, and
+which operations are unfinished.  Commands take these conclusions from here, so that they agree.
 """
 
-import os
-import queue
-import threading
-import time
-from argparse import Namespace
-from collections.abc import Iterator
-from dataclasses import dataclass, field
-from typing import NamedTuple
+from collections.abc import Callable, Iterable, Mapping
 
-import psycopg2
-from psycopg2.extensions import parse_dsn
-
-from storectl.bundle import Bundle, host_and_port
-from storectl.cluster import member_list
-from storectl.database import ADDRESS_OPTIONS, Row, Session, describe
-from storectl.pki.expiry import find_expired
-
-ACTIVE_STATES = ("leader", "follower", "candidate", "learner")
-# While "storectl member" admits a node, its list has only this entry, which is no member's name.
-SEED = "_seed"
-HOST_OPTIONS = {"host": "PGHOST", "hostaddr": "PGHOSTADDR", "port": "PGPORT"}
-
-FACTS = """
-    SELECT extversion AS version, pg_database_size(current_database()) AS size_bytes,
-        split_part(current_setting('server_version'), ' ', 1) AS postgresql,
-        current_setting('store.initial_cluster', true) AS declared,
-        pg_is_in_recovery() AS is_standby, current_setting('store.node_name', true) AS node_name,
-        (extract(epoch FROM pg_postmaster_start_time()), current_setting('port'))::text AS instance
-    FROM pg_extension WHERE extname = 'store'
-"""
-# While a CA is being renewed, a file can have an old and a new certificate for it.
-CERTIFICATES = """
-    SELECT to_json(min(first)) AS certificate_expiry, min(last) < now() AS has_expired,
-        min(last) < now() + interval '30 days' AS expires_soon
-    FROM (SELECT min(not_after), max(not_after) FROM store.certificates GROUP BY file, subject)
-        AS c (first, last)
-"""
-STALLED_MIRRORS = """
-    SELECT ARRAY(SELECT prefix FROM store.mirrors WHERE coalesce(state = 'stalled', true)
-        ORDER BY prefix) AS stalled_mirrors
-"""
-
-
-class Address(NamedTuple):
-    host: str
-    port: int
-
-    @classmethod
-    def of(cls, options: dict[str, str]) -> "Address":
-        port = options.get("port", "")
-        host = options.get("host") or options.get("hostaddr", "")
-        return cls(host, int(port) if port.isdecimal() else 5432)
-
-    def __str__(self) -> str:
-        return host_and_port(self.host, self.port)
-
-
-def parse_declared(text: str) -> dict[str, Address]:
-    return {name: Address(*address) for name, address in member_list.parse(text).items()}
-
-
-@dataclass(eq=False)
-class Node:
-    """A server that has answered."""
-
-    session: Session
-    facts: Row
-    members: dict[str, Row]
-    declared: dict[str, Address]
-
-    @property
-    def name(self) -> str:
-        return str(self.facts["name"] or "-")
-
-    @property
-    def is_active(self) -> bool:
-        """Tell whether it takes part in a cluster."""
-        return self.facts["state"] in ACTIVE_STATES and "was removed" not in self.problem
-
-    @property
-    def problem(self) -> str:
-        return self.facts["problem"] or ""
-
-
-@dataclass(eq=False)
-class Probe:
-    parameters: dict[str, str]
-    deadline: float
-    node: Node | None = None
-    error: Exception | None = None
-    expired: list[str] = field(default_factory=list)  # the certificates that explain the error
-
-    @property
-    def reason(self) -> str:
-        if self.node:
-            return f'"{self.node.name}" responds at this address'
-        assert self.error
-        return "; ".join(self.expired) or describe(self.error)
-
-
-def split_hosts(given: dict[str, str]) -> Iterator[dict[str, str]]:
-    """Separate the hosts of a connection string, which libpq would try one after another."""
-    lists = {k: given.get(k, os.getenv(env, "")).split(",") for k, env in HOST_OPTIONS.items()}
-    count = max(len(lists["host"]), len(lists["hostaddr"]))
-    if "service" in given or "PGSERVICE" in os.environ or count == 1:
-        yield given
-        return
-    for i in range(count):
-        yield given | {key: values[i % len(values)] for key, values in lists.items()}
+from storectl.cluster import member_list, operations
+from storectl.cluster.discovery import HOST_OPTIONS, Discovery, Node, Probe, split_hosts
+from storectl.cluster.member_list import Address
+from storectl.cluster.operations import Operation
+from storectl.cluster.ping import Cause
+from storectl.cluster_id import succeeds
+from storectl.database import (
+    Login,
+    Row,
+    Session,
+    is_unavailable,
+    learn_cluster_id,
+    warn_of_other_cluster,
+)
+from storectl.errors import CommandError, Exit
+from storectl.output import warn
 
 
 class Survey:
-    def __init__(self, options: Namespace, timeout: float) -> None:
-        self.timeout = timeout
-        self.bundle = Bundle.load(options.certs) if options.certs else None
-        members = self.bundle.members if self.bundle else []
-        self.listed = {member.name: Address(member.host, member.port) for member in members}
-        self.probes: dict[Address, Probe] = {}
-        self.entries: list[Probe] = []  # the servers that the connection string names
-        self.nodes: list[Node] = []
-        self.pending: set[Probe] = set()
-        self.answers: queue.SimpleQueue[tuple[Probe, Node | Exception, list[str]]]
-        self.answers = queue.SimpleQueue()
+    def __init__(self, login: Login, probes: Mapping[Address, Probe], entries: list[Probe]) -> None:
+        self.bundle = login.bundle
+        self.listed = member_list.listed(login.bundle)
+        self.probes = probes
+        self.entries = entries
+        self.named = [probe.node for probe in entries if probe.node and not probe.error]
+        answers = [probe.node for probe in probes.values() if probe.node and not probe.error]
+        self.nodes = list(dict.fromkeys(self.named + answers))
+        self.active = [node for node in self.nodes if node.state.is_active]
+        ids = {node.state.cluster_id for node in self.active if node.state.cluster_id}
+        # The cluster to keep is known only if all others are its predecessors.
+        self.rivals = sorted(id for id in ids if not any(succeeds(other, id) for other in ids))
 
-        given = parse_dsn(options.dsn)
-        if self.bundle:
-            given = {"dbname": self.bundle.database} | self.bundle.credentials() | given
-        elif not ("service" in given or os.environ.keys() & {"PGDATABASE", "PGSERVICE"}):
-            given.setdefault("dbname", "postgres")
-        self.login = {key: value for key, value in given.items() if key not in HOST_OPTIONS}
-        if self.bundle is None or given.keys() & {"host", "hostaddr"}:
-            self.entries = [self.start(parameters) for parameters in split_hosts(given)]
-        if len(self.entries) > 1:
-            self.probes = {Address.of(probe.parameters): probe for probe in self.entries}
-        for address in self.listed.values():
-            self.visit(address)
-        self.collect()
+    @classmethod
+    def take(
+        cls,
+        login: Login,
+        *,
+        timeout: float = 60,
+        as_peer: bool = False,
+        read_details: Callable[[Session], Row] | None = None,
+        local: Node | None = None,
+        also: Iterable[Address] = (),
+    ) -> "Survey":
+        """With as_peer, a superuser on a Unix socket reaches the others as that server does.
 
-    def start(self, parameters: dict[str, str]) -> Probe:
-        probe = Probe(parameters, time.monotonic() + self.timeout)
-        self.pending.add(probe)
-        threading.Thread(target=self.run, args=(probe,), daemon=True).start()
-        return probe
+        local is the member that owns the login's directory, whose address is then not probed.
+        """
+        shared = {key: value for key, value in login.parameters.items() if key not in HOST_OPTIONS}
+        discovery = Discovery(shared, timeout, as_peer, read_details)
+        listed = member_list.listed(login.bundle)
+        if login.is_direct:
+            discovery.entries = [discovery.start(each) for each in split_hosts(login.parameters)]
+        if local and login.bundle:
+            own = discovery.probes[listed[login.bundle.name]] = Probe({})
+            discovery.record(own, local)
+        for address in (*listed.values(), *also):
+            discovery.visit(address)
+        discovery.collect()
+        return cls(login, discovery.probes, discovery.entries)
 
-    def run(self, probe: Probe) -> None:
-        try:
-            self.answers.put((probe, self.inspect(probe), []))
-        except psycopg2.Error as error:
-            probe.deadline = time.monotonic() + self.timeout
-            expired = find_expired(error, probe.parameters, self.timeout / 2)
-            self.answers.put((probe, error, expired))
-        except Exception as error:  # raised again by collect()
-            self.answers.put((probe, error, []))
+    @classmethod
+    def around(cls, session: Session) -> "Survey":
+        return cls.take(Login(session.parameters))
 
-    def inspect(self, probe: Probe) -> Node:
-        def extend() -> None:
-            probe.deadline = time.monotonic() + self.timeout
-
-        session = Session(probe.parameters)
-        extend()
-        session.rows("SET statement_timeout = '30s'")
-        facts = session.status() | session.rows(FACTS)[0]
-        if facts["is_standby"]:
-            facts |= {"state": "standby", "name": facts["node_name"]}
-        extend()
-        if facts["version"] != "0.1":
-            facts |= session.rows(CERTIFICATES)[0]
-        # Health has read the view without waiting for a lock, and with this role's privileges.
-        if "(see store.mirrors)" in facts["message"]:
-            facts |= session.rows(STALLED_MIRRORS)[0]
-        members = {member["name"]: member for member in session.members()}
-        for member in members.values():
-            # A member announces its address.  It has no say in how we authenticate it.
-            options = parse_dsn(member["conninfo"])
-            member["options"] = {key: options[key] for key in ADDRESS_OPTIONS if key in options}
-            member["address"] = Address.of(options)
-        facts["peer_login"] = session.peer_login()
-        return Node(session, facts, members, parse_declared(facts["declared"] or ""))
-
-    def visit(self, address: Address, options: dict[str, str] | None = None) -> None:
-        if address not in self.probes:
-            place = options or {"host": address.host, "port": str(address.port)}
-            self.probes[address] = self.start(self.login | {"port": "5432"} | place)
-
-    def enter(self, probe: Probe, node: Node) -> None:
-        """Take the login for the other members from a server that the user has named."""
-        info = node.session.connection.info
-        peer = node.facts["peer_login"] or {}
-        login = {key: value for key, value in peer.items() if key not in ADDRESS_OPTIONS}
-        self.login = (login or self.login) | {"dbname": info.dbname}
-        own = node.members.get(node.name)
-        address = own["address"] if own else node.declared.get(node.name)
-        self.probes.setdefault(address or Address(info.host, info.port), probe)
-
-    def record(self, probe: Probe, node: Node) -> None:
-        # One server can have several addresses.
-        identity = (node.name, node.facts["instance"])
-        known = [n for n in self.nodes if (n.name, n.facts["instance"]) == identity]
-        probe.node = known[0] if known else node
-        if probe in self.entries:
-            self.enter(probe, node)
-        if known:
+    def check_answered(self, hint: str | None = None) -> None:
+        """Fail unless a server has answered: one that the user has named, if any."""
+        if self.named if self.entries else self.nodes:
             return
-        self.nodes.append(node)
-        for member in node.members.values():
-            self.visit(member["address"], member["options"])
-        for address in node.declared.values():
-            self.visit(address)
+        for probe in self.entries or [each for each in self.probes.values() if not each.node]:
+            if probe.error and not is_unavailable(probe.error):
+                raise probe.error
+        message = "; ".join(probe.reason for probe in self.entries)
+        if not self.entries:
+            reasons = (f"\n{name}: {self.probes[at].reason}" for name, at in self.listed.items())
+            message = "could not connect to any member:" + "".join(reasons)
+        raise CommandError(message, hint, Exit.UNAVAILABLE)
 
-    def collect(self) -> None:
-        while self.pending:
-            wait = min(probe.deadline for probe in self.pending) - time.monotonic()
-            try:
-                probe, result, expired = self.answers.get(timeout=max(0, wait))
-            except queue.Empty:
-                for probe in [p for p in self.pending if p.deadline <= time.monotonic()]:
-                    probe.error = psycopg2.OperationalError(f"no response in {self.timeout:g} s")
-                    self.pending.remove(probe)
-                continue
-            if probe not in self.pending:
-                continue
-            self.pending.remove(probe)
-            if isinstance(result, Node):
-                self.record(probe, result)
-            elif isinstance(result, psycopg2.Error):
-                probe.error, probe.expired = result, expired
-            else:
-                raise result
+    def is_recorded(self, node: Node) -> bool:
+        """Tell whether the certificate directory is for a server's cluster."""
+        its = node.state.cluster_id
+        return its is not None and (self.bundle is None or self.bundle.accepts(its))
 
-    def node_at(self, address: Address) -> Node | None:
-        return self.probes[address].node
+    def authority_of(self, node: Node) -> tuple[int, ...]:
+        """Rank servers by how current their membership is."""
+        state, leads = node.state, node.state.role == "leader"
+        is_current = state.is_active and state.cluster_id in self.rivals
+        serves = leads and state.health != "CRITICAL"
+        return is_current, self.is_recorded(node), serves, state.term or 0, state.last_index, leads
+
+    def preference_for(self, node: Node) -> tuple[int, ...]:
+        """Prefer the directory's cluster even to one that is serving."""
+        return self.is_recorded(node), *self.authority_of(node)
+
+    @property
+    def reference(self) -> Node:
+        return max(self.nodes, key=self.authority_of)
+
+    @property
+    def peers(self) -> list[Node]:
+        """The active members of the reference's cluster."""
+        return [n for n in self.active if n.state.cluster_id == self.reference.state.cluster_id]
+
+    def entry(self) -> Node:
+        """Return the server to act through: the named one, or the best of the recorded cluster."""
+        self.check_answered()
+        if self.named:
+            return self.named[0]
+        assert self.bundle
+        node = max(self.nodes, key=self.preference_for)
+        if (its := node.state.cluster_id) and not self.is_recorded(node):
+            warn_of_other_cluster(self.bundle, node.name, its)
+        elif its and node.state.has_leader and self.bundle.cluster_id is None:
+            learn_cluster_id(self.bundle, node.session, its)
+        return node
+
+    def find(self, name: str, address: Address) -> Node | None:
+        probe = self.probes[address]
+        return probe.node if probe.node and not probe.error and probe.node.name == name else None
 
     def address_of(self, node: Node) -> Address:
         """Return an address at which the server answered, preferably the one it announces."""
         found = [address for address, probe in self.probes.items() if probe.node is node]
         own = node.members.get(node.name)
-        info = node.session.connection.info
         if own and own["address"] in found:
             return Address(*own["address"])
+        info = node.session.connection.info
         return found[0] if found else Address(info.host, info.port)
+
+    def members_of(
+        self, entry: Node, *, or_empty: bool = False
+    ) -> tuple[dict[str, Session], list[str]]:
+        """Return sessions with a server's fellow members, and the names of those that are skipped.
+
+        A server of another cluster at a member's address is not that member.
+        """
+        sessions, skipped = {}, []
+        for name, member in entry.members.items():
+            node = entry if member["is_self"] else self.find(name, member["address"])
+            its = node and node.state.cluster_id
+            if node and (its == entry.state.cluster_id or (or_empty and its is None)):
+                sessions[name] = node.session
+                continue
+            probe = self.probes[member["address"]]
+            stranger = "the server at its address is not that member of this cluster"
+            warn(f"{name}: {probe.reason if probe.error else stranger}")
+            skipped.append(name)
+        return sessions, skipped
+
+    def roll_call(self) -> tuple[dict[Node, Address], dict[str, Probe]]:
+        """Return the servers that answer to a declared name, and the names to which none does."""
+        present: dict[Node, Address] = {}
+        absent: dict[str, Probe] = {}
+        calls = [*self.listed.items(), *(call for node in self.named for call in node.known)]
+        while calls:
+            name, address = calls.pop(0)
+            probe = self.probes[address]
+            if probe.node is None or probe.node.name != name:
+                # Of several addresses, report one at which a server may be hiding the member.
+                if name not in absent or (probe.node is None and probe.cause.has_server):
+                    absent[name] = probe
+            elif probe.node not in present:
+                present[probe.node] = address
+                calls += reversed(probe.node.known)
+        names = {node.name for node in present}
+        # Without member lists, only the user knows the new address of a server.
+        present |= {
+            n: self.address_of(n) for n in self.named if not (n.declared or n.name in names)
+        }
+        names = {node.name for node in present}
+        return present, {name: probe for name, probe in absent.items() if name not in names}
+
+    def has_moved(self, node: Node) -> bool:
+        """Tell whether a member is cut off, and no longer at the address that the others call."""
+        own = node.members.get(node.name)
+        others = [member for member in node.members.values() if member is not own]
+        if not own or node.state.leader or any(map(member_list.is_connected, others)):
+            return False
+        probe = self.probes[own["address"]]
+        return probe.node is not node and probe.cause is not Cause.LOGIN_REFUSED
+
+    @property
+    def is_renumbered(self) -> bool:
+        """A member can announce a new address only to one that has kept its own."""
+        return len(self.peers) > 1 and all(map(self.has_moved, self.peers))
+
+    @property
+    def unfinished(self) -> list[Operation]:
+        """The operations that their founder confirms, or that a silent founder might."""
+        answered = {
+            probe.node.name for probe in (*self.entries, *self.probes.values()) if probe.node
+        }
+        found = {}
+        for operation in (each for node in self.nodes for each in node.operations):
+            founder = operation.founder
+            has_left = self.reference.state.has_leader and founder not in self.reference.members
+            if operation.is_confirmed or not (founder in answered or has_left):
+                found[operation.kind, founder] = operation
+        return [found[key] for key in sorted(found)]
+
+    def check_unfinished(self, conflicts: Callable[[Operation], bool] = lambda _: False) -> None:
+        """Refuse to work against an unfinished operation, and warn of any other."""
+        for operation in self.unfinished:
+            if operation.is_confirmed and conflicts(operation):
+                raise CommandError(operation.message, f'{operation.advice} See "storectl status".')
+            warn(operation.message)
+
+
+def check_unfinished(
+    session: Session, conflicts: Callable[[Operation], bool] = lambda _: False
+) -> None:
+    """For commands that need only one member, and otherwise no survey."""
+    if operations.read(session).has_unfinished:
+        Survey.around(session).check_unfinished(conflicts)

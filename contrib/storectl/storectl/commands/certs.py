@@ -20,12 +20,12 @@ from pathlib import Path
 
 from storectl import arguments
 from storectl.bundle import MEMBER_SYNTAX, Member, check_host
+from storectl.cluster.rotation_checks import RotationChecks
 from storectl.errors import CommandError, Exit
 from storectl.output import Table, report
 from storectl.pki import pem
 from storectl.pki.issuing import Request, certificates_of, issue
 from storectl.pki.rotation import RETIRED, STEPS, Rotation, command
-from storectl.pki.rotation_checks import Survey
 
 MAX_DAYS = 36500
 INSTALL = 'Copy the directory of each member to it, and run "storectl init" there.'
@@ -68,23 +68,23 @@ def check_options(options: Namespace) -> None:
 
 def advance(rotation: Rotation, options: Namespace) -> list[str]:
     """Take the next step if the members are ready for it.  Return those that were skipped."""
-    survey = Survey(rotation)
-    obstacles = {member.name: survey.obstacle(member) for member in survey.sessions}
+    checks = RotationChecks(rotation)
+    obstacles = {member.name: checks.obstacle(member) for member in checks.sessions}
     if lines := "".join(f"\n{name}: {reason}" for name, reason in obstacles.items() if reason):
         raise CommandError(f'the step "{rotation.step}" is not installed:{lines}', INSTALL)
-    if survey.unreachable and not options.allow_partial:
+    if checks.unreachable and not options.allow_partial:
         raise CommandError(
-            f"could not check {', '.join(survey.unreachable)}",
+            f"could not check {', '.join(checks.unreachable)}",
             'With --allow-partial, these members are cut off until you run "storectl init" there.',
             Exit.UNAVAILABLE,
         )
     if options.rotate_ca == "finish":
-        survey.end_old_sessions()
+        checks.end_old_sessions()
     else:
         if options.rotate_ca == "drop":
-            survey.warn_of_old_clients()
+            checks.warn_of_old_clients()
         rotation.enter(options.rotate_ca)
-    return survey.unreachable
+    return checks.unreachable
 
 
 def start(rotation: Rotation, options: Namespace) -> None:

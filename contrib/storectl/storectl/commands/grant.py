@@ -26,7 +26,9 @@ from psycopg2.sql import SQL, Identifier, Literal
 
 from storectl import arguments
 from storectl.bundle import CERTIFICATE_GROUP, PASSWORD_GROUP
-from storectl.database import Session, connect, describe
+from storectl.cluster import member_list
+from storectl.cluster.survey import Survey
+from storectl.database import Login, Session, describe
 from storectl.errors import CommandError, Exit
 from storectl.output import report, warn
 
@@ -43,7 +45,6 @@ SCOPES = {
 # Options that modify an argument.
 MODIFIERS = {"any_origin": "origin", "from_key": "range_end", "hex": "key"}
 DROP_OWNED = 'Run DROP OWNED BY on one member, then "storectl member sync".'
-INACTIVE = ("starting", "unjoined", "detached")
 
 # All that the grant functions and create_role() change for a role, in any version.
 HOLDINGS = """
@@ -130,23 +131,11 @@ def node_id(session: Session, member: str) -> int:
     return ids[member]
 
 
-def reach_members(entry: Session) -> tuple[dict[str, Session], list[str]]:
-    """Count a member as unreachable if another node, or an emptied one, has its address."""
-    sessions, unreachable = entry.to_all_members()
-    cluster_id = entry.status()["cluster_id"]
-    for name, session in list(sessions.items()):
-        status = session.status()
-        if (status["name"], status["cluster_id"]) != (name, cluster_id):
-            warn(f"{name}: the server at its address is not that member of this cluster")
-            unreachable.append(name)
-            del sessions[name]
-    return sessions, unreachable
-
-
 def expected_members(session: Session) -> set[str]:
-    entries = session.value("SHOW store.initial_cluster").split(",")
-    declared = {entry.partition("=")[0].strip() for entry in entries if entry.strip()}
-    return declared | {member["name"] for member in session.members()}
+    return {
+        *member_list.parse(member_list.declared(session)),
+        *(m["name"] for m in session.members()),
+    }
 
 
 def holdings(session: Session, role: str) -> set[str]:
@@ -199,10 +188,13 @@ def warn_of_missing_password(sessions: dict[str, Session], role: str) -> None:
 
 def run(options: Namespace) -> Exit:
     function, scope = call(options)
-    entry = connect(options)
-    if entry.status()["state"] in INACTIVE:
+    survey = Survey.take(Login.of(options))
+    node = survey.entry()
+    entry = node.session
+    survey.check_unfinished()
+    if not node.state.is_active:
         raise CommandError("this node is not an active member", code=Exit.UNAVAILABLE)
-    sessions, unreachable = reach_members(entry)
+    sessions, unreachable = survey.members_of(node)
     if unreachable and not options.allow_partial:
         hint = "Nothing was changed. Use --allow-partial to change the other members."
         raise CommandError(f"could not connect to {', '.join(unreachable)}", hint, Exit.UNAVAILABLE)
@@ -249,17 +241,19 @@ def run(options: Namespace) -> Exit:
         warn_of_missing_password(sessions, options.role)
     # Ask only now, because a member that joined meanwhile may have copied the previous grants.
     expected = set().union(*map(expected_members, sessions.values()))
+    expected.update(*(operation.members for operation in survey.unfinished))
     missing = sorted(expected - {*sessions, *unreachable})
     verb = "revoked" if options.revoke else "granted"
     result = {verb: list(done), "unreachable": unreachable, "missing": missing}
     report(options, result, f"{verb} on {', '.join(done)}")
     if missing:
-        raise CommandError(
-            f"not {verb} on {', '.join(unreachable + missing)}",
+        hint = (
             f'Run "storectl init" or "storectl member remove" for {", ".join(missing)},'
-            " which the cluster lacked, and repeat the command.",
-            Exit.DEGRADED,
+            " which the cluster lacked, and repeat the command."
         )
+        if survey.unfinished:
+            hint = f"{survey.unfinished[0].advice} Then repeat this command."
+        raise CommandError(f"not {verb} on {', '.join(unreachable + missing)}", hint, Exit.DEGRADED)
     if unreachable:
         hint = "Repeat the command when all members are running."
         raise CommandError(f"not {verb} on {', '.join(unreachable)}", hint, Exit.DEGRADED)

@@ -15,6 +15,7 @@ with an outdated member list, it can found a second cluster.
 import math
 import os
 import re
+import sys
 from argparse import ArgumentParser, ArgumentTypeError, Namespace
 from dataclasses import replace
 from datetime import datetime
@@ -29,6 +30,8 @@ from storectl import arguments
 from storectl.bundle import DESCRIPTION, MEMBER_FILES, OUTDATED_DIRECTORY, Bundle
 from storectl.cluster import recording
 from storectl.cluster.enrollment import Enrollment
+from storectl.cluster.member_state import state_of
+from storectl.cluster.ping import Cause
 from storectl.cluster_id import succeeds
 from storectl.database import Session
 from storectl.errors import CommandError, Exit
@@ -83,7 +86,7 @@ def confirm_adoption(server: Server, bundle: Bundle, options: Namespace) -> None
     if (server.data / "standby.signal").exists():
         raise CommandError(f"the server in {server.data} is a standby")
     session = find_database(server, bundle.database) if server.is_running() else None
-    if session and session.has_extension() and (name := session.status()["name"]) != bundle.name:
+    if session and session.has_extension() and (name := state_of(session).name) != bundle.name:
         raise configuration.other_member_error(server, name, bundle)
     # Debian creates a server when PostgreSQL is installed.  16384 is the first OID of users.
     if not session or session.value(
@@ -207,7 +210,9 @@ def record(session: Session, bundle: Bundle, options: Namespace) -> None:
     recording.record(session, bundle.directory, is_new=True)
 
 
-def enroll(server: Server, bundle: Bundle, options: Namespace) -> None:
+def enroll(server: Server, bundle: Bundle, source: Bundle, options: Namespace) -> None:
+    # Without hot_standby, pg_ctl returns as soon as crash recovery begins.
+    wait_for(lambda: "the server is starting" if server.is_starting() else None, options.timeout)
     query = "SELECT string_agg(name, ', ') FROM pg_file_settings WHERE error IS NOT NULL"
     if names := server.connect("postgres").value(query):
         path = server.directory / configuration.SETTINGS_FILE
@@ -218,8 +223,8 @@ def enroll(server: Server, bundle: Bundle, options: Namespace) -> None:
         server.connect("postgres").rows(create.format(Identifier(bundle.database)))
         session = server.connect(bundle.database)
     major_upgrade.resume(server, session, bundle.name, options.upgraded_from)
-    enrollment = Enrollment(session, bundle, options)
-    enrollment.survey()
+    enrollment = Enrollment(session, bundle, source, partial(confirm, options), options.timeout)
+    enrollment.look_around().check_unfinished()
     enrollment.provision()
     enrollment.announce_address()
     if options.foreground or not enrollment.awaits_others():
@@ -231,19 +236,25 @@ def enroll(server: Server, bundle: Bundle, options: Namespace) -> None:
     else:
         waiting = enrollment.absent
         text = f'is running, and waits for "storectl init" on {", ".join(waiting)}'
-        for name, reason in waiting.items():
-            if "Connection refused" not in reason:
-                progress(f"{name}: {reason}")
-    if distrusted := [name for name, why in enrollment.absent.items() if "verify failed" in why]:
+        for name, probe in waiting.items():
+            if probe.cause is not Cause.PORT_CLOSED:
+                progress(f"{name}: {probe.reason}")
+    if distrusted := [
+        name for name, probe in enrollment.absent.items() if probe.cause is Cause.TLS
+    ]:
         warn(
-            f"this member does not trust the certificates of {', '.join(distrusted)}.\nIf they are"
-            f" initialized, it cannot connect to them. {OUTDATED_DIRECTORY}"
+            f"this member does not trust the certificates of {', '.join(distrusted)}, or they do"
+            " not accept its own.\nIf they are initialized, it cannot connect to them."
+            f" {OUTDATED_DIRECTORY}"
         )
     result = {"name": bundle.name, "ready": not waiting, "waiting_for": list(waiting)}
     report(options, result | {"data_directory": server.data}, f'member "{bundle.name}" {text}')
 
 
 def run(options: Namespace) -> Exit:
+    if sys.platform != "linux":
+        hint = "Copy the directory to that machine, and run this command there."
+        raise CommandError("init must run on the Linux machine of the member", hint)
     source = Bundle.load(options.bundle)
     signing.check_member_bundle(source)
     # Read the bundle now: it may be unreadable once we are the server's owner.
@@ -275,8 +286,9 @@ def run(options: Namespace) -> Exit:
     configuration.install(server, files)
     creation.finish(server)
 
+    set_up = partial(enroll, server, bundle, source, options)
     if options.foreground:
-        return Supervisor(server, bundle.database).run(lambda: enroll(server, bundle, options))
+        return Supervisor(server, bundle.database).run(set_up)
     if not server.is_running():
         progress("starting the server")
         server.control("start")
@@ -285,5 +297,5 @@ def run(options: Namespace) -> Exit:
         server.control("restart")
     else:
         server.control("reload")
-    enroll(server, bundle, options)
+    set_up()
     return Exit.OK

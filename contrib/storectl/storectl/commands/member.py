@@ -17,17 +17,20 @@ accept the same login.
 
 from argparse import ArgumentParser, Namespace
 from collections.abc import Iterator
+from functools import partial
 
 import psycopg2
 from psycopg2.extensions import make_dsn
 
 from storectl import arguments
 from storectl.bundle import MEMBER_SYNTAX, Bundle, Member
-from storectl.cluster import access, member_list, rebuilding, recording
-from storectl.cluster.enrollment import COPIED
+from storectl.cluster import access, member_list, operations, rebuilding, recording
+from storectl.cluster.discovery import Node
 from storectl.cluster.member_list import Address, declare
+from storectl.cluster.member_state import FORKED, state_of
+from storectl.cluster.survey import Survey
 from storectl.cluster_id import succeeds
-from storectl.database import Session, connect, describe
+from storectl.database import Login, Session
 from storectl.errors import CommandError, Exit
 from storectl.output import confirm, printable, progress, report, wait_for, warn
 from storectl.pki import issuing
@@ -60,27 +63,19 @@ def current_entries(session: Session, bundle: Bundle | None) -> dict[str, Addres
     return entries | actual
 
 
-def own_members(session: Session) -> tuple[dict[str, Session], list[str]]:
-    """Like to_all_members(), but skip servers of another cluster at a member's address."""
-    sessions, skipped = session.to_all_members()
-    own = session.cluster_id()
-    for name in [name for name, other in sessions.items() if other.cluster_id() not in (own, None)]:
-        warn(f'"{name}" belongs to another cluster; see "storectl status"')
-        del sessions[name]
-        skipped.append(name)
-    return sessions, skipped
-
-
 class Change:
     """A change to one member, made through another member that is serving."""
 
-    def __init__(self, options: Namespace, name: str) -> None:
+    def __init__(self, options: Namespace, name: str, *, admits: bool = True) -> None:
         self.options = options
         self.name = name
-        entry = connect(options)
-        if entry.value("SHOW is_superuser") != "on":
+        self.survey = Survey.take(Login.of(options))
+        entry = self.survey.entry()
+        if not entry.session.is_superuser():
             raise CommandError("changing members requires a superuser", "Use --certs certs/admin.")
-        self.bundle = bundle = Bundle.load(options.certs) if options.certs else None
+        # The member would get the data that the operation is about to replace.
+        self.survey.check_unfinished(lambda operation: admits and not operation.has_founded)
+        self.bundle = bundle = self.survey.bundle
         session = next((other for other in self.others(entry) if other.is_serving()), None)
         if session is None:
             hint = 'Run "storectl status" to see what the other members need.'
@@ -91,21 +86,18 @@ class Change:
         self.authority = bundle.authority if bundle else None
         self.entries = current_entries(session, bundle)
 
-    def others(self, entry: Session) -> Iterator[Session]:
+    def others(self, entry: Node) -> Iterator[Session]:
         """Yield the other members of the entry's cluster or of a successor, the leader first."""
-        members = sorted(entry.members(), key=lambda member: not member["leader"])
-        own = entry.cluster_id()
-        for member in members:
-            if member["name"] == self.name:
-                continue
-            try:
-                other = entry.to_member(member)
-                its = other.cluster_id()
-            except psycopg2.OperationalError as error:
-                warn(f"{member['name']}: {describe(error)}")
-                continue
-            if its and (own in (its, None) or succeeds(its, str(own))):
-                yield other
+        own = entry.state.cluster_id
+        for node in sorted(self.survey.active, key=self.survey.preference_for, reverse=True):
+            its = str(node.state.cluster_id)
+            if node.name != self.name and (own in (its, None) or succeeds(its, str(own))):
+                yield node.session
+
+    def members(self) -> tuple[dict[str, Session], list[str]]:
+        """Survey again, because this command changes the membership."""
+        survey = Survey.around(self.session)
+        return survey.members_of(survey.entry(), or_empty=True)
 
     def is_at(self, member: Member) -> bool:
         address = self.current and member_list.address_of(self.current["conninfo"])
@@ -115,7 +107,7 @@ class Change:
         if self.current is None:
             return False
         try:
-            server = self.session.to_member(self.current)
+            server = self.session.to_address(self.current["conninfo"])
             return server.cluster_id() == self.session.cluster_id() and server.is_serving()
         except psycopg2.OperationalError:
             return False
@@ -127,9 +119,9 @@ class Change:
 
     def check_direction(self, target: Session, its: str) -> None:
         """Refuse to rebuild a server of the right cluster from the wrong one."""
-        own, source = str(self.session.cluster_id()), self.session.status()["name"]
+        own, source = str(self.session.cluster_id()), state_of(self.session).name
         if succeeds(its, own) or succeeds(own, its):
-            is_wrong = succeeds(its, own) and target.status()["state"] != "detached"
+            is_wrong = succeeds(its, own) and not state_of(target).is_out
         elif self.bundle and self.bundle.cluster_id:
             is_wrong = not self.bundle.accepts(own)
         else:
@@ -145,12 +137,13 @@ class Change:
     def compare_grants(self, target: Session | None) -> None:
         """Without a target, "storectl init" does this later."""
         if target:
-            access.warn_of_drift(self.session, self.session.to_all_members()[0].values())
+            access.warn_of_drift(self.session, self.members()[0].values())
 
     def check_roles(self, target: Session | None) -> None:
         """Ask now, so that a refusal leaves everything as it was."""
         if target:
-            access.check_role_clashes(target, access.export(self.session).rows, self.options)
+            wanted = access.export(self.session).rows
+            access.check_role_clashes(target, wanted, partial(confirm, self.options))
 
     def reach(self, member: Member | None) -> Session | None:
         """Connect to the member's server, if it runs.  With --certs it can be set up later."""
@@ -193,14 +186,14 @@ class Change:
         if not self.entries:
             return
         if member:
-            self.entries[self.name] = (member.host, member.port)
+            self.entries[self.name] = Address(member.host, member.port)
         else:
             self.entries.pop(self.name, None)
-        sessions, skipped = own_members(self.session)
+        sessions, skipped = self.members()
         for session in sessions.values():
             declare(session, member_list.unparse(self.entries))
         if skipped := [name for name in skipped if name != self.name]:
-            command = f"storectl member sync --from {self.session.status()['name']}"
+            command = f"storectl member sync --from {state_of(self.session).name}"
             warn(f'run "{command}" when {", ".join(skipped)} can be reached')
 
     def conclude(self, *, is_ready: bool, then: str = "") -> Exit:
@@ -214,8 +207,7 @@ class Change:
 
     def finish(self, target: Session | None, *, rebuild: bool) -> Exit:
         if target:
-            confirmed = Namespace(yes=True, timeout=self.options.timeout)  # by check_roles()
-            rebuilding.admit(self.session, target, confirmed, discard=rebuild)
+            rebuilding.admit(self.session, target, self.options.timeout, discard=rebuild)
         return self.conclude(is_ready=target is not None)
 
 
@@ -228,7 +220,7 @@ def add(options: Namespace) -> Exit:
         raise CommandError(f'member "{member.name}" exists at another address', hint)
     target = change.reach(member)
     hint = f'To discard that data, run "storectl member replace {member.entry}:{member.etcd_port}".'
-    if target and target.has_extension() and target.status()["state"] == "detached":
+    if target and target.has_extension() and state_of(target).is_out:
         raise CommandError("that server has the data of a former member", hint)
     if target and change.other_cluster(target):
         query = "SELECT EXISTS (TABLE store.resources) OR EXISTS (TABLE store.keys)"
@@ -242,18 +234,20 @@ def add(options: Namespace) -> Exit:
 
 def remove(options: Namespace) -> Exit:
     """Remove a member, whether or not it is running.  Its data is left in place."""
-    change = Change(options, options.member)
+    change = Change(options, options.member, admits=False)
     bundles = change.bundle.with_siblings() if change.bundle else []
     # An interrupted removal can leave the name in any one list.
     names = {member.name for bundle in bundles for member in bundle.members}
     change.listed = next((m for b in bundles for m in b.members if m.name == change.name), None)
-    for session in own_members(change.session)[0].values():
-        names |= member_list.parse(member_list.declared(session)).keys()
+    names |= {name for node in change.survey.peers for name, _ in node.known}
     if not (change.current or change.name in names):
         raise CommandError(f'"{change.name}" is not a member')
     confirm(options, f'Member "{change.name}" will leave the cluster and stop serving clients.')
     change.evict()
     change.record(None)
+    for node in change.survey.nodes:
+        if node.records.has_unfinished:
+            operations.forget_member(node.session, change.name)
     recording.record(change.session, options.certs)
     report(options, {"removed": change.name}, f'member "{change.name}" was removed')
     return Exit.OK
@@ -284,7 +278,7 @@ def replace(options: Namespace) -> Exit:
     if target and (its := change.other_cluster(target)):
         change.check_direction(target, its)
         loss = f" It belongs to cluster {its}: acknowledged writes that only it has will be lost."
-    elif target and target.has_extension() and "forked" in (target.status()["problem"] or ""):
+    elif target and target.has_extension() and state_of(target).problem(*FORKED):
         loss = " Its history has forked: acknowledged writes that only it has will be lost."
     text = f'The data of member "{name}" will be discarded and copied from the others.{loss}'
     change.compare_grants(target)
@@ -302,8 +296,8 @@ def replace(options: Namespace) -> Exit:
 def resume_copy(change: Change, target: Session, member: Member) -> None:
     """A data directory that was copied to the new machine starts detached."""
     assert change.current
-    status = target.status()
-    if status["node_id"] != change.current["node_id"] or COPIED not in (status["problem"] or ""):
+    state = state_of(target)
+    if state.node_id != change.current["node_id"] or not state.problem("data_directory_copied"):
         return
     if not change.is_at(member) and change.is_healthy():
         hint = "Stop the old server, copy its data directory again, and repeat the move."
@@ -352,12 +346,13 @@ def move(options: Namespace) -> Exit:
 
 def sync(options: Namespace) -> Exit:
     """Give all members the roles, grants and member list of one; other grants are revoked."""
-    sessions, unreachable = own_members(connect(options))
+    survey = Survey.take(Login.of(options))
+    sessions, unreachable = survey.members_of(survey.entry(), or_empty=True)
+    survey.check_unfinished()
     source = sessions.pop(options.member, None)
     if source is None:
         raise CommandError(f'"{options.member}" is not a reachable member')
-    bundle = Bundle.load(options.certs) if options.certs else None
-    entries = member_list.unparse(current_entries(source, bundle))
+    entries = member_list.unparse(current_entries(source, survey.bundle))
     wanted = access.export(source)
     changes, lines = {}, ""
     for name, session in sessions.items():

@@ -11,22 +11,24 @@ command needs a superuser.  If it is interrupted, repeat it.  Exits with 4 if me
 are still missing afterwards.
 """
 
-import json
 import math
 import re
 import time
 from argparse import ArgumentParser, Namespace
+from collections.abc import Callable
+from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
-
-from psycopg2.sql import SQL, Identifier, Literal
+from functools import partial
 
 from storectl import arguments
-from storectl.bundle import host_and_port
-from storectl.cluster import access, member_list, rebuilding, recording
-from storectl.cluster.recovery import plan, survey, writes
+from storectl.cluster import access, member_list, operations, rebuilding, recording
+from storectl.cluster.member_state import state_of
+from storectl.cluster.operations import RecoveryRecord
+from storectl.cluster.recovery import inventory, plan, writes
+from storectl.cluster.recovery.inventory import Inventory, Replica
 from storectl.cluster.recovery.plan import Plan
-from storectl.cluster.recovery.survey import Node, Survey
-from storectl.database import NoticePrinter, Row
+from storectl.cluster.refounding import not_serving
+from storectl.database import Login, NoticePrinter, Row
 from storectl.errors import CommandError, Exit
 from storectl.output import (
     Table,
@@ -45,6 +47,22 @@ MIRROR_RECORDS = "store/mirror:"  # as in storectl.etcd.client, which needs gRPC
 RESCUE = 'see "Rescue discarded writes" in disaster-recovery.md'
 # A member repeats a failed check of the others within 10 s; see src/admin/member_check.c.
 SETTLING_SECONDS = 30
+CAUSED_BY_REBUILDING = (
+    *("apply_backlog", "catching_up", "grants_unchecked", "leader_unreachable", "member_lagging"),
+    *("member_missing", "member_silent", "member_undeclared", "member_unjoined", "newly_elected"),
+    *("member_unreachable", "second_cluster", "unclassified_finding"),
+)
+
+
+@dataclass(frozen=True)
+class Request:
+    login: Login
+    source: str | None  # the member to keep, if the user has chosen one
+    timeout: float
+    is_dry_run: bool
+    asks: bool  # confirm() waits for an answer
+    confirm: Callable[[str], None]
+    show: Callable[[str], None]
 
 
 def configure(parser: ArgumentParser) -> None:
@@ -53,22 +71,22 @@ def configure(parser: ArgumentParser) -> None:
     arguments.define(parser, run, confirms=True, waits=True)
 
 
-def describe_member(node: Node) -> Row:
+def describe_member(node: Replica) -> Row:
     written = node.data.times.get(max(node.data.times, default=0))
     # A corrupt log entry can hold any time.
     at = datetime(2000, 1, 1, tzinfo=UTC) + timedelta(microseconds=(written or 0) % 2**57)
     return {
         "name": node.name,
-        "address": host_and_port(*node.address),
+        "address": str(node.address),
         "cluster_id": node.cluster_id,
-        "state": node.status["state"],
+        "state": node.state.role,
         "last_index": node.last_index,
-        "term": node.status.get("term"),
+        "term": node.state.term,
         "last_write": at.isoformat(" ", "seconds") if written else None,
     }
 
 
-def describe_choice(source: Node, found: Survey) -> Row:
+def describe_choice(source: Replica, found: Inventory) -> Row:
     lost: dict[tuple[int, int | None], Row] = {}
     doubts = []
     for node, loss in plan.losses(source, found).items():
@@ -117,18 +135,18 @@ def format_choice(choice: Row) -> str:
     return "\n    ".join(map(printable, lines + choice["doubts"]))
 
 
-def show(found: Survey, result: Row, options: Namespace) -> None:
+def show(found: Inventory, result: Row, request: Request) -> None:
     result["members"] = [describe_member(node) for node in found.nodes]
     result["choices"] = [describe_choice(node, found) for node in found.nodes if node.cluster_id]
-    result["unreachable"] = found.failures
+    result["unreachable"] = {name: probe.reason for name, probe in found.failures.items()}
     result["empty"] = found.empty
     lines = [Table().format([HEADER, *([*row.values()] for row in result["members"])]), ""]
     lines += map(format_choice, result["choices"])
-    lines += [printable(f'"{n}" is unreachable: {why}') for n, why in found.failures.items()]
+    lines += [printable(f'"{n}" is unreachable: {p.reason}') for n, p in found.failures.items()]
     lines += [printable(f'"{name}" has no data') for name in found.empty]
     if found.unread and result["choices"] and not any(node.serves for node in found.nodes):
         lines.append(printable(f"Writes known only to {', '.join(found.unread)} are lost."))
-    (progress if options.json else print_lines)("\n".join(lines))
+    request.show("\n".join(lines))
 
 
 def consequence(chosen: Plan) -> str:
@@ -140,12 +158,14 @@ def consequence(chosen: Plan) -> str:
         text += f" The data and grants of {others} will be replaced."
     for cluster_id in chosen.abandoned:
         text += f" Cluster {cluster_id} is given up, and the writes that only it has are lost."
+    for operation in chosen.given_up:
+        text += f" The unfinished {operation.kind} is given up."
     if chosen.is_retirable:
         text += " Keep its members off, because they would stop the kept cluster."
     return text
 
 
-def prompt(chosen: Plan, found: Survey) -> str:
+def prompt(chosen: Plan, found: Inventory) -> str:
     text = f'The writes that "--from {chosen.source.name}" loses are discarded'
     if plan.losses(chosen.source, found):
         return f"{text}."
@@ -154,12 +174,12 @@ def prompt(chosen: Plan, found: Survey) -> str:
     return "No write of a reachable member is discarded."
 
 
-def stakes(chosen: Plan, found: Survey) -> object:
+def stakes(chosen: Plan, found: Inventory) -> object:
     lost = {node.address: loss for node, loss in plan.losses(chosen.source, found).items()}
     return chosen.source.address, consequence(chosen), lost, set(found.failures)
 
 
-def can_detach(node: Node) -> bool:
+def can_detach(node: Replica) -> bool:
     return bool(node.session.value("SELECT to_regprocedure('store.detach(uuid)')"))
 
 
@@ -177,13 +197,6 @@ def stop(chosen: Plan) -> bool:
     return bool(nodes)
 
 
-def save_intent(node: Node, intent: Row | None) -> None:
-    """Keep the decision on each server, where it survives the rebuilding of the store."""
-    value = Literal(json.dumps(intent)) if intent else SQL("DEFAULT")
-    database = Identifier(node.session.connection.info.dbname)
-    node.session.rows(SQL("ALTER DATABASE {} SET storectl.recovery = {}").format(database, value))
-
-
 class FoundingNotices(NoticePrinter):
     """Omits the server's hint to call store.rejoin(), which this command does itself."""
 
@@ -191,7 +204,7 @@ class FoundingNotices(NoticePrinter):
         super().append(re.sub(r"\n.*call store\.rejoin\(\) on each.*", "", notice))
 
 
-def found_cluster(source: Node, options: Namespace) -> None:
+def found_cluster(source: Replica, timeout: float) -> None:
     query = "SELECT store.restore_as_new_cluster()"
     if can_detach(source):
         query = "SELECT store.force_new_cluster()"
@@ -199,47 +212,49 @@ def found_cluster(source: Node, options: Namespace) -> None:
         query = "SELECT store.recover_without_quorum(cluster_id) FROM store.status"
     source.session.connection.notices = FoundingNotices()
     source.session.run_long(f'founding a new cluster on "{source.name}"', query)
-
-    def obstacle() -> str | None:
-        if source.session.is_serving():
-            return None
-        return source.session.status()["problem"] or "no leader yet"
-
-    wait_for(obstacle, options.timeout)
+    wait_for(partial(not_serving, source.session), timeout)
 
 
-def execute(chosen: Plan, options: Namespace) -> None:
+def execute(chosen: Plan, request: Request) -> None:
     source = chosen.source
-    intent = {"source": source.name, "source_index": source.last_index, "members": chosen.members}
     for node in [source, *chosen.rebuilt]:
-        save_intent(node, intent | {"cluster_id": node.cluster_id, "last_index": node.last_index})
+        intent = RecoveryRecord(
+            source.name, source.last_index, chosen.members, node.cluster_id, node.last_index
+        )
+        operations.write(node.session, recovery=intent)
+        if chosen.given_up:
+            operations.write(node.session, refounding=None, restore_arguments=None)
     # Before founding, because a node takes its address from its own entry.
     if member_list.declared(source.session):
         member_list.declare(source.session, member_list.unparse(chosen.members))
     if chosen.founds:
-        found_cluster(source, options)
+        found_cluster(source, request.timeout)
     for node in chosen.rebuilt:
-        rebuilding.rebuild(source.session, node.session, options)
-        save_intent(node, None)
+        access.check_role_clashes(node.session, access.export(source.session).rows, request.confirm)
+        rebuilding.admit(source.session, node.session, request.timeout, discard=True)
 
 
-def await_health(members: list[Node], timeout: float) -> None:
+def await_health(members: list[Replica], timeout: float) -> None:
     """Outwait the warnings that the rebuilding has caused.  Others, such as an expiry, last."""
     deadline = time.monotonic() + min(timeout, SETTLING_SECONDS)
 
-    def problem() -> str | None:
-        for node in members:
-            status = node.session.status()
-            if status["status"] != "OK":
-                return f'"{node.name}" reports: {status["message"]}'
+    def passing() -> str | None:
+        for state in (state_of(node.session) for node in members):
+            if state.problem(*CAUSED_BY_REBUILDING) and time.monotonic() < deadline:
+                return f'"{state.name}" reports: {state.message}'
         return None
 
-    wait_for(lambda: problem() if time.monotonic() < deadline else None, math.inf)
-    if lasting := problem():
-        warn(lasting)
+    wait_for(passing, math.inf)
+    for state in (state_of(node.session) for node in members):
+        if state.health != "OK":
+            warn(f'"{state.name}" reports: {state.message}')
 
 
-def remedy(name: str, chosen: Plan) -> str:
+def remedy(name: str, chosen: Plan, found: Inventory) -> str:
+    if not (found.listed or member_list.declared(chosen.source.session)):
+        # No list remembers the member, so a later recovery would not find it.
+        start = "start an empty server there" if chosen.is_retirable else "start it"
+        return f'{start}, and run "storectl member replace {name}={chosen.members[name]}"'
     start = "" if chosen.is_retirable else 'start it and run "storectl recover", or '
     return (
         f'{start}run "storectl init certs/{name}" on a new disk;'
@@ -247,7 +262,7 @@ def remedy(name: str, chosen: Plan) -> str:
     )
 
 
-def verify(chosen: Plan, found: Survey, options: Namespace) -> dict[str, str]:
+def verify(chosen: Plan, found: Inventory, request: Request) -> dict[str, str]:
     """Return the command that brings back each missing member."""
     session = chosen.source.session
     members = [node for node in found.nodes if chosen.members.get(node.name) == node.address]
@@ -258,63 +273,75 @@ def verify(chosen: Plan, found: Survey, options: Namespace) -> dict[str, str]:
         reasons = (rebuilding.not_a_voter(session, node.session) for node in members)
         return next(filter(None, reasons), None)
 
-    wait_for(obstacle, options.timeout)
+    wait_for(obstacle, request.timeout)
     names = {node.name for node in members}
     for row in session.rows("SELECT * FROM store.verify()"):
         if row["member"] in names and not row["agrees"]:
             hint = f'Rebuild it with "storectl member replace {row["member"]}".'
             raise CommandError(f'could not verify "{row["member"]}": {row["problem"]}', hint)
-    recording.record(session, options.certs, is_new=True)
-    save_intent(chosen.source, None)
+    recording.record(session, request.login.certs, is_new=True)
+    for node in found.nodes:
+        if chosen.given_up:
+            operations.write(node.session, refounding=None, restore_arguments=None)
+        operations.write(node.session, recovery=None)
     if names >= chosen.members.keys():
-        await_health(members, options.timeout)
-    return {name: remedy(name, chosen) for name in chosen.members if name not in names}
+        await_health(members, request.timeout)
+    return {name: remedy(name, chosen, found) for name in chosen.members if name not in names}
 
 
-def recover(options: Namespace, result: Row) -> Exit:
-    found = survey.take(options)
-    show(found, result, options)
-    chosen = plan.make(found, options.source)
+def recover(request: Request, result: Row) -> Exit:
+    found = inventory.take(request.login, request.timeout)
+    show(found, result, request)
+    chosen = plan.make(found, request.source)
     result["source"] = chosen.source.name
     progress(announced := consequence(chosen))
     access.warn_of_drift(chosen.source.session, [node.session for node in chosen.rebuilt])
-    if options.dry_run:
+    if request.is_dry_run:
         return Exit.OK
     # Members can write or return until they are stopped, so compare again after each step.
     confirmed = None
-    while chosen.founds or chosen.rebuilt or chosen.abandoned:
+    while chosen.founds or chosen.rebuilt or chosen.abandoned or chosen.given_up:
         if confirmed != stakes(chosen, found):
             is_repeat, confirmed = confirmed is not None, stakes(chosen, found)
             if is_repeat:
-                show(found, result, options)
-            confirm(options, prompt(chosen, found))
-            if not (is_repeat or options.yes):
-                found = survey.take(options)
-                chosen = plan.make(found, options.source)
+                show(found, result, request)
+            request.confirm(prompt(chosen, found))
+            if request.asks and not is_repeat:
+                found = inventory.take(request.login, request.timeout)
+                chosen = plan.make(found, request.source)
                 if consequence(chosen) != announced:
                     raise CommandError("the members have changed meanwhile", "Repeat the command.")
         if not stop(chosen):
             if confirmed != stakes(chosen, found):
                 continue
-            execute(chosen, options)
+            execute(chosen, request)
             break
-        found = survey.take(options)
-        chosen = plan.make(found, options.source)
-    missing = verify(chosen, found, options)
+        found = inventory.take(request.login, request.timeout)
+        chosen = plan.make(found, request.source)
+    missing = verify(chosen, found, request)
     cluster_id = chosen.source.session.cluster_id()
     result |= {"source": chosen.source.name, "cluster_id": cluster_id, "missing": missing}
     lines = [f"cluster {cluster_id} serves clients"]
     lines += [printable(f'"{name}" is missing: {advice}') for name, advice in missing.items()]
     if missing:
         lines.append("Keep clients away from the missing members until they are rebuilt.")
-    (progress if options.json else print_lines)("\n".join(lines))
+    request.show("\n".join(lines))
     return Exit.DEGRADED if missing else Exit.OK
 
 
 def run(options: Namespace) -> Exit:
+    request = Request(
+        login=Login.of(options),
+        source=options.source,
+        timeout=options.timeout,
+        is_dry_run=options.dry_run,
+        asks=not options.yes,
+        confirm=partial(confirm, options),
+        show=progress if options.json else print_lines,
+    )
     result: Row = {}
     try:
-        return recover(options, result)
+        return recover(request, result)
     finally:
         if options.json and result:
             print_json(result)

@@ -33,6 +33,7 @@ from storectl.backup.snapshot_file import MAX_PREFIX_BYTES, MEGABYTE, SnapshotFi
 from storectl.bundle import Bundle
 from storectl.cluster import recording
 from storectl.cluster.refounding import Refounding
+from storectl.cluster.survey import check_unfinished
 from storectl.database import Session, connect
 from storectl.errors import CommandError, Exit
 from storectl.output import Table, confirm, progress, report, warn
@@ -141,6 +142,7 @@ def save(options: Namespace) -> Exit:
     if options.prefix and options.history:
         raise CommandError("the snapshot of a prefix cannot have the history", code=Exit.USAGE)
     session = connect(options)
+    check_unfinished(session)
     if options.prefix:
         from storectl.backup.tenant import sources  # protobuf is slow to import
 
@@ -256,7 +258,8 @@ def restore_all(options: Namespace) -> Exit:
     file = file or peek_on_server(session, options.file)
     if file.prefix:
         raise CommandError(f"{file.path} has only one prefix", "Restore it with --prefix.")
-    with Refounding(session, f"restore {file.checksum.hex()}", options.timeout) as job:
+    words = [str(file.path), "--on-server"] if options.on_server else [str(file.path.absolute())]
+    with Refounding(session, f"restore {file.checksum.hex()}", options.timeout, words) as job:
         is_resumed = job.is_founded
         if is_resumed:
             refuse_replaced(job, options)

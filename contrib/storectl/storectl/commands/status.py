@@ -1,7 +1,8 @@
 """Show all members, with their lag, versions, size, certificate expiry and problems.
 
-Checks every member that the certificate directory, a store.initial_cluster or a
-membership declares, and prints the command that repairs each problem.
+Checks every member that the certificate directory, a store.initial_cluster, a
+membership or an unfinished restore, cutover or recovery declares.  Prints a stable
+code for each problem, and the command that repairs it.
 
 Exits with 0 if all members are healthy, 4 if the cluster serves clients but has
 problems, and 3 if no member serves.  The role needs store.grant_monitor().
@@ -17,8 +18,9 @@ from psycopg2.extensions import parse_dsn
 from storectl import arguments
 from storectl.bundle import OUTDATED_DIRECTORY
 from storectl.cluster.diagnosis import Commands, Diagnosis, Finding, Place
+from storectl.cluster.ping import Cause
 from storectl.cluster.survey import Survey
-from storectl.database import Row, is_unavailable, learn_cluster_id
+from storectl.database import Login, Row, Session, learn_cluster_id
 from storectl.errors import CommandError, Exit
 from storectl.output import Table, printable, progress, report
 
@@ -32,6 +34,18 @@ HEADER = (
 )
 DEFAULT_TIMEOUT = 2
 MAX_TIMEOUT = 3600
+DETAILS = """
+    SELECT extversion AS version, pg_database_size(current_database()) AS size_bytes,
+        split_part(current_setting('server_version'), ' ', 1) AS postgresql
+    FROM pg_extension WHERE extname = 'store'
+"""
+# While a CA is being renewed, a file can have an old and a new certificate for it.
+CERTIFICATES = """
+    SELECT to_json(min(first)) AS certificate_expiry, min(last) < now() AS has_expired,
+        min(last) < now() + interval '30 days' AS expires_soon
+    FROM (SELECT min(not_after), max(not_after) FROM store.certificates GROUP BY file, subject)
+        AS c (first, last)
+"""
 
 
 def configure(parser: ArgumentParser) -> None:
@@ -49,45 +63,46 @@ def choose_timeout(options: Namespace) -> float:
     return min(int(text) or MAX_TIMEOUT, MAX_TIMEOUT) if text.isdecimal() else DEFAULT_TIMEOUT
 
 
-def check_answered(survey: Survey, commands: Commands) -> None:
-    """Fail unless a server has answered: one that the user has named, if any."""
+def read_details(session: Session) -> Row:
+    (details,) = session.rows(DETAILS)
+    return details if details["version"] == "0.1" else details | session.rows(CERTIFICATES)[0]
+
+
+def connection_hint(survey: Survey, commands: Commands) -> str | None:
     probes = survey.entries or list(survey.probes.values())
-    if any(probe.node for probe in probes):
-        return
-    for probe in probes:
-        if probe.error and not is_unavailable(probe.error):
-            raise probe.error
-    message, hint = "; ".join(probe.reason for probe in survey.entries), None
-    if not survey.entries:
-        reasons = (f"\n{name}: {survey.probes[a].reason}" for name, a in survey.listed.items())
-        message = "could not connect to any member:" + "".join(reasons)
-        hint = f"Start the members, on each machine as with: {commands.init('NAME')}"
-        if any("SSL" in probe.reason for probe in probes):
-            hint = OUTDATED_DIRECTORY
     if any(probe.expired for probe in probes):
-        hint = (
+        return (
             f"Run {commands.certificates('--renew')}, copy each directory to its member or client,"
             f" and run {commands.init('NAME')} on each member."
         )
-    raise CommandError(message, hint, Exit.UNAVAILABLE)
+    if survey.entries:
+        return None
+    if any(probe.cause is Cause.TLS for probe in probes):
+        return OUTDATED_DIRECTORY
+    return f"Start the members, on each machine as with: {commands.init('NAME')}"
 
 
 def describe_place(place: Place, survey: Survey, findings: list[Finding]) -> Row:
-    facts = place.node.facts if place.node else {}
+    facts = asdict(place.node.state) | place.node.details if place.node else {}
     row: Row = {"name": place.name, "address": str(place.address)}
     row |= {field: facts.get(field) for field in FIELDS}
     row["has_expired"] = bool(facts.get("has_expired") or (place.probe and place.probe.expired))
     own = [finding for finding in findings if finding.member == place.name]
-    if place.probe:
-        state = "unknown" if getattr(place.probe.error, "pgcode", None) else "unreachable"
-        row |= {"state": state, "health": "UNKNOWN", "problems": place.probe.reason}
-    else:
-        problems = [] if facts["status"] == "OK" else [facts["message"]]
+    codes = [finding.code for finding in own]
+    if place.node:
+        state = place.node.state
+        problems = [] if state.health == "OK" else [state.message]
         text = "; ".join(problems or dict.fromkeys(finding.message for finding in own))
-        row |= {"state": facts["state"], "health": facts["status"], "problems": text or None}
-        peers = [n.facts for n in survey.nodes if n.facts["cluster_id"] == facts["cluster_id"]]
-        row["lag"] = max(0, max(peer["commit_index"] for peer in peers) - facts["applied_index"])
-    return row | {"findings": [asdict(finding) for finding in own]}
+        row |= {"state": state.role, "health": state.health, "problems": text or None}
+        peers = [node.state for node in survey.nodes if node.state.cluster_id == state.cluster_id]
+        row["lag"] = max(0, max(peer.commit_index for peer in peers) - state.applied_index)
+        codes = [problem.code for problem in state.problems] + codes
+    elif place.probe:
+        word = "unknown" if getattr(place.probe.error, "pgcode", None) else "unreachable"
+        row |= {"state": word, "health": "UNKNOWN", "problems": place.probe.reason}
+        codes = codes or ["member_unreachable"]
+    row["codes"] = list(dict.fromkeys(codes))
+    return row | {"findings": [asdict(finding) | {"kind": finding.kind} for finding in own]}
 
 
 def cells(row: Row) -> list[object]:
@@ -97,7 +112,7 @@ def cells(row: Row) -> list[object]:
         row["size_bytes"] and f"{row['size_bytes'] / 2**20:.0f} MB",
         "expired" if row["has_expired"] else expiry,
         row["postgresql"],
-        row["problems"] and " ".join(row["problems"].split()),
+        row["problems"] and " ".join([*row["problems"].split(), f"[{', '.join(row['codes'])}]"]),
     ]
 
 
@@ -106,7 +121,7 @@ def print_findings(findings: list[Finding]) -> None:
     repairs: dict[tuple[str | None, str | None, str | None], dict[str, None]] = {}
     for finding in findings:
         repair = (finding.command, finding.host, finding.advice)
-        repairs.setdefault(repair, {})[finding.message] = None
+        repairs.setdefault(repair, {})[f"{finding.message} [{finding.code}]"] = None
     for (command, host, advice), messages in repairs.items():
         for message in messages:
             progress(printable(f"problem: {message}"))
@@ -117,9 +132,11 @@ def print_findings(findings: list[Finding]) -> None:
 
 
 def run(options: Namespace) -> Exit:
-    survey = Survey(options, choose_timeout(options))
+    survey = Survey.take(
+        Login.of(options), timeout=choose_timeout(options), as_peer=True, read_details=read_details
+    )
     commands = Commands(survey, options.dsn, options.certs)
-    check_answered(survey, commands)
+    survey.check_answered(connection_hint(survey, commands))
     diagnosis = Diagnosis(survey, commands)
     findings = diagnosis.findings()
     rows = [describe_place(place, survey, findings) for place in diagnosis.places]
@@ -131,5 +148,5 @@ def run(options: Namespace) -> Exit:
             learn_cluster_id(survey.bundle, diagnosis.reference.session, diagnosis.cluster_id)
         return Exit.OK
     # A standby is healthy too, but serves nothing.
-    serves = any(node.facts["status"] != "CRITICAL" for node in diagnosis.active)
+    serves = any(node.state.health != "CRITICAL" for node in survey.active)
     return Exit.DEGRADED if serves else Exit.UNAVAILABLE

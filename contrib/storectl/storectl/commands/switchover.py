@@ -7,7 +7,10 @@ linearizable read.  The role needs store.grant_admin() on every member.
 from argparse import ArgumentParser, Namespace
 
 from storectl import arguments
-from storectl.database import connect
+from storectl.cluster.discovery import Node
+from storectl.cluster.member_state import state_of
+from storectl.cluster.survey import Survey
+from storectl.database import Login
 from storectl.errors import CommandError, Exit
 from storectl.output import report
 
@@ -19,33 +22,40 @@ def configure(parser: ArgumentParser) -> None:
     arguments.define(parser, run)
 
 
+def reach(survey: Survey, entry: Node, name: str) -> Node:
+    if name not in entry.members:
+        hint = f"The members are {', '.join(entry.members)}."
+        raise CommandError(f'"{name}" is not a member', hint)
+    address = entry.members[name]["address"]
+    if node := entry if name == entry.name else survey.find(name, address):
+        return node
+    probe = survey.probes[address]
+    raise probe.error or CommandError(f"{name}: {probe.reason}", CHECK_HINT, Exit.UNAVAILABLE)
+
+
 def run(options: Namespace) -> Exit:
-    session = connect(options)
-    login = session.peer_login()
-    members = {member["name"]: member for member in session.members()}
+    survey = Survey.take(Login.of(options), as_peer=True)
+    entry = survey.entry()
+    session, before = entry.session, entry.state
+    survey.check_unfinished()
     if options.name is not None:
-        if options.name not in members:
-            hint = f"The members are {', '.join(members)}."
-            raise CommandError(f'"{options.name}" is not a member', hint)
-        status = session.to_member(members[options.name], login).status()
-        if status["status"] == "CRITICAL":
-            message = f'member "{options.name}" is not ready: {status["message"]}'
+        state = reach(survey, entry, options.name).state
+        if state.health == "CRITICAL":
+            message = f'member "{options.name}" is not ready: {state.message}'
             raise CommandError(message, CHECK_HINT, Exit.UNAVAILABLE)
 
-    before = session.status()
     query = "SELECT store.transfer_leadership(%s) AS name"
     name = session.run_long("transferring leadership", query, options.name)[0]["name"]
 
-    member = next(member for member in session.members() if member["name"] == name)
-    leader = session.to_member(member, login)
+    leader = reach(survey, entry, name).session
     # The peer role may not read, and the leader serves the read of another member too.
-    (session if login else leader).rows("SELECT store.barrier()")
-    status = leader.status()
-    if (status["state"], status["cluster_id"]) != ("leader", before["cluster_id"]):
+    (session if session.peer_login() else leader).rows("SELECT store.barrier()")
+    state = state_of(leader)
+    if (state.role, state.cluster_id) != ("leader", before.cluster_id):
         raise CommandError(f'member "{name}" did not stay the leader', CHECK_HINT)
-    if status["status"] == "CRITICAL":
-        message = f'member "{name}" leads, but is not ready: {status["message"]}'
+    if state.health == "CRITICAL":
+        message = f'member "{name}" leads, but is not ready: {state.message}'
         raise CommandError(message, CHECK_HINT, Exit.UNAVAILABLE)
-    result = {"leader": name, "previous": before["leader"], "term": status["term"]}
+    result = {"leader": name, "previous": before.leader, "term": state.term}
     report(options, result, f'member "{name}" is the leader')
     return Exit.OK

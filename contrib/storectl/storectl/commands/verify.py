@@ -7,6 +7,7 @@ checked.  The role needs store.grant_admin().
 from argparse import ArgumentParser, Namespace
 
 from storectl import arguments
+from storectl.cluster.survey import check_unfinished
 from storectl.database import connect
 from storectl.errors import CommandError, Exit
 from storectl.output import Table, report
@@ -22,6 +23,7 @@ def configure(parser: ArgumentParser) -> None:
 
 def run(options: Namespace) -> Exit:
     session = connect(options)
+    check_unfinished(session)
     rows = session.run_long("verifying all members", "SELECT * FROM store.verify()")
     # A detached node compares itself with none of the others.
     for name in {member["name"] for member in session.members()} - {row["member"] for row in rows}:

@@ -8,18 +8,29 @@ import sys
 from dataclasses import dataclass
 from pathlib import Path
 
+from storectl.cluster.member_state import settled_state_of
 from storectl.database import Session
 from storectl.errors import CommandError
 from storectl.files import sync_directory, write_file
 from storectl.host import configuration
 from storectl.host.server import Server, debian_clusters, is_upgrade_source
-from storectl.output import progress, wait_for
+from storectl.output import progress
 
 TEMPLATE0_OID = "4"
 
 
 def modified(path: Path) -> int:
     return path.stat().st_mtime_ns
+
+
+def has_finished(logs: Path) -> bool:
+    """pg_upgrade ends by setting the next OID and running the new server once more.
+
+    Its messages are translated, but the command lines that it records are not.
+    """
+    commands, server = logs / "pg_upgrade_utility.log", logs / "pg_upgrade_server.log"
+    has_set_oid = commands.exists() and b'/pg_resetwal" -o ' in commands.read_bytes()
+    return has_set_oid and modified(server) >= modified(commands)
 
 
 @dataclass(frozen=True)
@@ -44,7 +55,7 @@ class OldServer:
         return (
             modified(data / "PG_VERSION") <= last_start
             and (self.control_file.suffix == ".old" or last_start <= min(map(modified, databases)))
-            and all(b"Upgrade Complete" in p.read_bytes() for p in logs if modified(p) > last_start)
+            and all(has_finished(p.parent) for p in logs if modified(p) > last_start)
         )
 
     def system_identifier(self) -> int:
@@ -108,7 +119,7 @@ def resume(server: Server, session: Session, name: str, given: Path | None) -> N
     old.disable()
     if previous is not None:
         progress(f"resuming the member; the old server in {old.data} is disabled")
-        wait_for(lambda: "starting" if session.status()["state"] == "starting" else None, 60)
+        settled_state_of(session, 60)
         session.rows("SET client_min_messages = error")
         session.rows("SELECT store.keep_identity()")
         session.rows("RESET client_min_messages")

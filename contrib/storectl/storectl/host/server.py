@@ -1,5 +1,6 @@
 """Controls the PostgreSQL server on this machine."""
 
+import logging
 import os
 import pwd
 import re
@@ -9,10 +10,13 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
+from itertools import pairwise
 from pathlib import Path
 
 from storectl.database import Session
 from storectl.errors import CommandError, Exit
+
+log = logging.getLogger(__name__)
 
 DEBIAN_ROOT = Path("/usr/lib/postgresql")
 # pg_upgrade starts both of its servers with -b, and only the new one with these options.
@@ -21,6 +25,9 @@ NEW_SERVER_OPTIONS = b'"synchronous_commit=off" "-c" "fsync=off" "-c" "full_page
 
 def execute(*command: object, pass_fds: tuple[int, ...] = ()) -> str:
     words = [str(word) for word in command]
+    # The server options after pg_ctl's -o can hold a password.
+    shown = ("..." if before == "-o" else word for before, word in pairwise(["", *words]))
+    log.debug("running %s", " ".join(shown))
     done = subprocess.run(
         words,
         capture_output=True,
@@ -74,8 +81,11 @@ def find_bindir(given: Path | None, version: str | None) -> Path:
         ):
             return bindir
     server = f"PostgreSQL {version}" if version else "PostgreSQL"
-    hint = "Install the extension, or name the directory of the server's programs with --bindir."
-    raise CommandError(f"could not find {server} with the extension store", hint)
+    hint = (
+        "Run this command on the machine of the member. Install the extension there, or name the"
+        " directory of the server's programs with --bindir."
+    )
+    raise CommandError(f"could not find {server} with the extension store on this machine", hint)
 
 
 def is_upgrade_source(data: Path) -> bool:
@@ -140,9 +150,14 @@ class Server:
             return False
         return True
 
+    def is_starting(self) -> bool:
+        """Read the status word that pg_ctl reads, which is not translated."""
+        lines = (self.data / "postmaster.pid").read_text().split("\n")
+        return len(lines) < 8 or lines[7].strip() != "ready"
+
     def control(self, action: str) -> None:
-        log = self.data / "server.log"
-        options = ["-D", self.directory, "-l", log, "-t", 600]
+        path = self.data / "server.log"
+        options = ["-D", self.directory, "-l", path, "-t", 600]
         if action == "restart":
             # pg_ctl would repeat the server's arguments, even a relative data directory.
             command = os.fsdecode((self.data / "postmaster.opts").read_bytes())
@@ -150,8 +165,8 @@ class Server:
         try:
             execute(self.bindir / "pg_ctl", *options, action)
         except CommandError as error:
-            last = execute("tail", "-n", 8, log) if log.exists() else error
-            raise CommandError(f"could not {action} the server:\n{last}", f"See {log}.") from None
+            last = execute("tail", "-n", 8, path) if path.exists() else error
+            raise CommandError(f"could not {action} the server:\n{last}", f"See {path}.") from None
 
     def connect(self, database: str) -> Session:
         """Connect to where the running server listens, which its settings may no longer say."""

@@ -6,8 +6,10 @@ other members, and the copied keys must be rewritten, so it is best done before 
 
 from argparse import Namespace
 
-from storectl.cluster import recording
-from storectl.cluster.refounding import Refounding, is_interrupted
+from storectl.cluster import operations, recording
+from storectl.cluster.operations import ADVANCE_REVISIONS
+from storectl.cluster.refounding import Refounding
+from storectl.cluster.survey import check_unfinished
 from storectl.database import Session
 from storectl.errors import CommandError
 from storectl.etcd.client import Compacted
@@ -16,7 +18,6 @@ from storectl.output import confirm, warn
 
 # Room for the writes to the source during the life of a mirror.
 HEADROOM = 10**9
-PURPOSE = "advance revisions"
 
 KEEPS_HISTORY = "SELECT extversion NOT IN ('0.1', '0.2') FROM pg_extension WHERE extname = 'store'"
 # Without a history, the floor is at the first revision of the new cluster.
@@ -69,7 +70,7 @@ def complete(job: Refounding, options: Namespace) -> None:
 
 
 def advance(target: Target, options: Namespace) -> None:
-    with Refounding(target.session, PURPOSE) as job:
+    with Refounding(target.session, ADVANCE_REVISIONS) as job:
         if job.is_finished or not job.is_founded:
             found(job)
         complete(job, options)
@@ -77,7 +78,10 @@ def advance(target: Target, options: Namespace) -> None:
 
 def resume(session: Session, options: Namespace) -> None:
     """Finish an advance that was confirmed and then interrupted.  Members may be missing."""
-    if not is_interrupted(session, PURPOSE):
+    plan = operations.read(session).refounding
+    if not plan or plan.finished_id or plan.purpose != ADVANCE_REVISIONS:
+        # A restore needs a cluster without data.
+        check_unfinished(session, lambda operation: not operation.has_founded)
         return
     if not session.is_superuser():
         message = "advancing the store's revisions has not finished"
@@ -86,7 +90,7 @@ def resume(session: Session, options: Namespace) -> None:
             raise CommandError(message, hint)
         warn(f"{message}; if it was interrupted, repeat it as a superuser")
         return
-    with Refounding(session, PURPOSE) as job:
+    with Refounding(session, ADVANCE_REVISIONS) as job:
         if not job.is_founded:
             found(job)
         complete(job, options)

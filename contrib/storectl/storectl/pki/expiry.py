@@ -51,10 +51,8 @@ def server_certificate(parameters: Mapping[str, str], timeout: float) -> bytes:
             return ssl.DER_cert_to_PEM_cert(secure.getpeercert(binary_form=True) or b"").encode()
 
 
-def find_expired(error: Exception, parameters: Mapping[str, str], timeout: float) -> list[str]:
+def find_expired(parameters: Mapping[str, str], timeout: float) -> list[str]:
     """Describe the expired certificates of a connection that failed in TLS."""
-    if "SSL" not in str(error):
-        return []
     found = []
     for kind, (option, variable, default) in CLIENT_FILES.items():
         path = Path(parameters.get(option) or os.getenv(variable) or os.path.expanduser(default))

@@ -2,10 +2,13 @@
 
 from dataclasses import dataclass
 
-from storectl.bundle import OUTDATED_DIRECTORY, host_and_port
+from storectl.bundle import OUTDATED_DIRECTORY
 from storectl.cluster.member_list import Address
+from storectl.cluster.member_state import Phase
+from storectl.cluster.operations import Operation
+from storectl.cluster.ping import Cause
 from storectl.cluster.recovery import writes
-from storectl.cluster.recovery.survey import Node, Survey
+from storectl.cluster.recovery.inventory import Inventory, Replica
 from storectl.cluster_id import succeeds
 from storectl.errors import CommandError, Exit
 
@@ -14,20 +17,21 @@ DETACH = "SELECT store.detach(cluster_id) FROM store.status"
 
 @dataclass
 class Plan:
-    source: Node
+    source: Replica
     founds: bool
-    rebuilt: list[Node]
+    rebuilt: list[Replica]
     members: dict[str, Address]
     abandoned: list[str]  # the clusters that take precedence over the source's
     is_retirable: bool  # an unreachable member of one of them would stop the kept cluster
+    given_up: list[Operation]
 
 
-def follows(source: Node, node: Node) -> bool:
+def follows(source: Replica, node: Replica) -> bool:
     """Tell whether a node is a running member of the source's cluster, which serves."""
     return source.serves and node.is_active and node.cluster_id == source.cluster_id
 
 
-def loss(source: Node, node: Node) -> writes.Loss:
+def loss(source: Replica, node: Replica) -> writes.Loss:
     """Return the writes of a node that are lost if the source is chosen."""
     kept = source.data
     if node.cluster_id is None or (node is source and source.serves):
@@ -37,7 +41,7 @@ def loss(source: Node, node: Node) -> writes.Loss:
         reach = source.last_index
     elif succeeds(str(source.cluster_id), node.cluster_id):
         reach = kept.inherited(node.last_index)
-    is_sound = not (source.has_problem("is damaged") or kept.errors)
+    is_sound = not (source.state.problem("log_damaged") or kept.errors)
     is_intact = not node.corruption
     result = writes.compare(kept, node.data, reach, applies_log=is_sound, is_intact=is_intact)
     if source.corruption:
@@ -50,42 +54,48 @@ def loss(source: Node, node: Node) -> writes.Loss:
         result.doubt = f'"{node.name}" may have more, because {result.doubt}'
     if follows(source, node):
         # The cluster goes on writing while its members are read.
-        bound = min(node.status["applied_index"], kept.applied)
+        bound = min(node.state.applied_index, kept.applied)
         return writes.Loss([index for index in result.indexes if index <= bound], None)
     return result
 
 
-def losses(source: Node, survey: Survey) -> dict[Node, writes.Loss]:
-    return {node: lost for node in survey.nodes if (lost := loss(source, node))}
+def losses(source: Replica, found: Inventory) -> dict[Replica, writes.Loss]:
+    return {node: lost for node in found.nodes if (lost := loss(source, node))}
 
 
-def is_accepted(source: Node, node: Node) -> bool:
+def is_accepted(source: Replica, node: Replica) -> bool:
     """Tell whether an interrupted run got the confirmation to discard all that a node has."""
-    intent = node.intent or {}
+    intent = node.intent
     return (
-        (intent.get("source"), intent.get("cluster_id")) == (source.name, node.cluster_id)
-        and node.last_index <= intent["last_index"]
-        and source.last_index >= intent["source_index"]
+        intent is not None
+        and (intent.source, intent.cluster_id) == (source.name, node.cluster_id)
+        and node.last_index <= intent.last_index
+        and source.last_index >= intent.source_index
     )
 
 
-def choose(survey: Survey, candidates: list[Node]) -> Node:
+def choose(found: Inventory, candidates: list[Replica]) -> Replica:
     """Pick a source only if no judgment is needed."""
+    refuse_unfinished(found)
     hint = "Compare the choices above, and name the member to keep with --from."
-    for name in {node.intent["source"] for node in candidates if node.intent}:
-        if name in survey.failures:
+    for name in {node.intent.source for node in candidates if node.intent}:
+        if name in found.failures:
             raise CommandError(
                 f'a recovery from "{name}" was interrupted, and "{name}" is unreachable',
                 "Start it and repeat the command. If it is lost for good, use --from.",
                 Exit.UNAVAILABLE,
             )
 
-    def rank(node: Node) -> tuple[bool, bool, bool, int]:
-        is_intended = (node.intent or {}).get("source") == node.name
-        return node.serves, is_intended, not node.has_problem("is damaged"), node.last_index
+    def rank(node: Replica) -> tuple[int, ...]:
+        is_intended = node.intent is not None and node.intent.source == node.name
+        is_member, is_sound = (
+            node.state.phase != Phase.REMOVED,
+            not node.state.problem("log_damaged"),
+        )
+        return node.serves, is_intended, is_member, is_sound, node.last_index
 
     for source in sorted(candidates, key=rank, reverse=True):
-        if source.corruption or source.has_problem("its state differs"):
+        if source.corruption or source.state.problem("state_diverged"):
             continue
         if not source.serves and any(node.serves for node in candidates):
             continue
@@ -99,7 +109,7 @@ def choose(survey: Survey, candidates: list[Node]) -> Node:
             )
         if any(node.cluster_id != cluster_id for node in undecided if node not in older):
             continue
-        if all(is_accepted(source, node) for node in losses(source, survey)):
+        if all(is_accepted(source, node) for node in losses(source, found)):
             return source
     if len({node.cluster_id for node in candidates}) > 1:
         raise CommandError("the members belong to separate clusters", hint)
@@ -107,8 +117,8 @@ def choose(survey: Survey, candidates: list[Node]) -> Node:
     raise CommandError(message, hint)
 
 
-def find(name: str, candidates: list[Node]) -> Node:
-    named = [node for node in candidates if name in (node.name, host_and_port(*node.address))]
+def find(name: str, candidates: list[Replica]) -> Replica:
+    named = [node for node in candidates if name in (node.name, str(node.address))]
     if not named:
         hint = f"Choose among {', '.join(node.name for node in candidates)}."
         raise CommandError(f'"{name}" is not a reachable member with data', hint)
@@ -117,7 +127,7 @@ def find(name: str, candidates: list[Node]) -> Node:
     return named[0]
 
 
-def has_writes_of(sound: Node, corrupt: Node) -> bool:
+def has_writes_of(sound: Replica, corrupt: Replica) -> bool:
     """An unreadable table leaves a doubt, which a common history up to its last write settles."""
     lost = loss(sound, corrupt)
     confirmed, _ = writes.match(sound.data, corrupt.data)
@@ -126,26 +136,26 @@ def has_writes_of(sound: Node, corrupt: Node) -> bool:
     return not lost.indexes and (is_covered or not lost.doubt)
 
 
-def refuse_corrupt(source: Node, candidates: list[Node]) -> None:
+def refuse_corrupt(source: Replica, candidates: list[Replica]) -> None:
     """No operator wants a corrupt member if a sound one has all of its writes."""
     for other in candidates:
-        is_sound = not (other.corruption or other.has_problem("its state differs"))
+        is_sound = not (other.corruption or other.state.problem("state_diverged"))
         if is_sound and other.cluster_id == source.cluster_id and has_writes_of(other, source):
             message = f'"{source.name}" is corrupt: {source.corruption}'
             raise CommandError(message, f'Use "--from {other.name}", which has its writes.')
 
 
-def abandoned_by(source: Node, survey: Survey) -> list[str]:
+def abandoned_by(source: Replica, found: Inventory) -> list[str]:
     """Return the clusters that should be running, and that the source's has not replaced."""
     kept = str(source.cluster_id)
-    known = survey.recorded | {node.successor for node in survey.nodes if node.successor}
+    known = found.recorded | {node.successor for node in found.nodes if node.successor}
     return sorted(other for other in known if other != kept and not succeeds(kept, other))
 
 
-def refuse_abandoning(source: Node, survey: Survey) -> None:
+def refuse_abandoning(source: Replica, found: Inventory) -> None:
     """The writes of a cluster that does not respond cannot be compared."""
-    for other in abandoned_by(source, survey):
-        if any(node.cluster_id == other for node in survey.nodes):
+    for other in abandoned_by(source, found):
+        if any(node.cluster_id == other for node in found.nodes):
             continue
         role = "which the certificate directory names"
         if succeeds(other, str(source.cluster_id)):
@@ -158,20 +168,42 @@ def refuse_abandoning(source: Node, survey: Survey) -> None:
         )
 
 
-def make(survey: Survey, name: str | None) -> Plan:
-    candidates = [node for node in survey.nodes if node.cluster_id]
+def refuse_unfinished(found: Inventory) -> None:
+    """Recovering the members of a restore could leave a healthy cluster without the data."""
+    for operation in found.unfinished:
+        hint = f"{operation.advice} To give it up, name the member to keep with --from."
+        raise CommandError(operation.message, hint)
+
+
+def refuse_unread(source: Replica, found: Inventory) -> None:
+    """A server that runs is not lost, even if it has no free connection or a bad certificate."""
+    for name, probe in found.failures.items():
+        if probe.cause.is_refusal and not source.serves:
+            raise CommandError(
+                f'"{name}" runs, but refuses the connection; its writes would be lost',
+                f'Correct that and try again, or give them up with "--from {source.name}".',
+                Exit.UNAVAILABLE,
+            )
+
+
+def make(found: Inventory, name: str | None) -> Plan:
+    candidates = [node for node in found.nodes if node.cluster_id]
     if not candidates:
         hint = 'Start a member, restore a base backup, or see "storectl snapshot restore".'
-        if any("SSL" in reason for reason in survey.failures.values()):
+        if any(probe.cause is Cause.TLS for probe in found.failures.values()):
             hint = OUTDATED_DIRECTORY
         raise CommandError("no reachable member has data", hint, Exit.UNAVAILABLE)
-    source = find(name, candidates) if name else choose(survey, candidates)
+    source = find(name, candidates) if name else choose(found, candidates)
     if not name:
-        refuse_abandoning(source, survey)
+        refuse_abandoning(source, found)
+        refuse_unread(source, found)
+    if source.state.phase == Phase.REMOVED:
+        hint = "Choose another member. To read its data, set store.read_consistency to local."
+        raise CommandError(f'"{source.name}" was removed, and cannot found a cluster', hint)
     if source.corruption:
         refuse_corrupt(source, candidates)
-    lost = losses(source, survey)
-    leaders = [node for node in lost if follows(source, node) and node.status["state"] == "leader"]
+    lost = losses(source, found)
+    leaders = [node for node in lost if follows(source, node) and node.state.role == "leader"]
     serving = leaders if source.serves else [node for node in candidates if node.serves]
     if serving:
         raise CommandError(
@@ -183,23 +215,25 @@ def make(survey: Survey, name: str | None) -> Plan:
     for node in lost:
         members = node.lists | members
     if not source.serves:
-        members |= survey.listed
-    for node in survey.nodes:
-        if node.name in members and is_alone(node, survey):
+        members |= found.listed
+    for node in found.nodes:
+        if node.name in members and is_alone(node, found):
             members[node.name] = node.address
     members[source.name] = source.address
     rebuilt = [
         node
-        for node in survey.nodes
+        for node in found.nodes
         if node is not source
         and members.get(node.name) == node.address
         and (node in lost or node.intent or not follows(source, node))
     ]
-    abandoned = abandoned_by(source, survey)
+    abandoned = abandoned_by(source, found)
     is_replaced = any(succeeds(other, str(source.cluster_id)) for other in abandoned)
-    is_retirable = is_replaced and source.serves and bool(survey.failures)
-    return Plan(source, not source.serves, rebuilt, members, abandoned, is_retirable)
+    is_retirable = is_replaced and source.serves and bool(found.failures)
+    return Plan(
+        source, not source.serves, rebuilt, members, abandoned, is_retirable, found.unfinished
+    )
 
 
-def is_alone(node: Node, survey: Survey) -> bool:
-    return sum(other.name == node.name for other in survey.nodes) == 1
+def is_alone(node: Replica, found: Inventory) -> bool:
+    return sum(other.name == node.name for other in found.nodes) == 1

@@ -12,7 +12,8 @@ from cryptography import x509
 from psycopg2.extensions import parse_dsn
 
 from storectl.bundle import ADMIN_ROLE, PEER_ROLE, Member
-from storectl.database import Session, describe
+from storectl.cluster.survey import Survey
+from storectl.database import Login, Session, describe
 from storectl.errors import CommandError
 from storectl.output import warn
 from storectl.pki import pem, signing
@@ -35,9 +36,7 @@ def installed(session: Session, *names: str) -> list[list[x509.Certificate]]:
     return [pem.parse_certificates(bytes(session.value(read, p)), p) for p in paths if p]
 
 
-class Survey:
-    """Sessions with all members that can be reached."""
-
+class RotationChecks:
     def __init__(self, rotation: Rotation) -> None:
         self.rotation = rotation
         self.admin = rotation.admin
@@ -46,12 +45,14 @@ class Survey:
         self.newcomer = Identity(self.new.issue(key, ADMIN_ROLE), pem.encode_key(key))
         self.sessions: dict[Member, Session] = {}
         self.unreachable: list[str] = []
+        survey = Survey.take(Login.certified(self.admin))
+        survey.check_unfinished()
         for member in self.admin.members:
-            parameters = self.admin.address(member) | self.admin.credentials()
-            try:
-                self.sessions[member] = Session(parameters)
-            except psycopg2.OperationalError as error:
-                warn(f"{member.name}: {describe(error)}")
+            address = survey.listed[member.name]
+            if node := survey.find(member.name, address):
+                self.sessions[member] = node.session
+            else:
+                warn(f"{member.name}: {survey.probes[address].reason}")
                 self.unreachable.append(member.name)
         actual = {row["name"] for session in self.sessions.values() for row in session.members()}
         if unlisted := ", ".join(sorted(actual - {member.name for member in self.admin.members})):
