@@ -2,6 +2,7 @@
 
 from random import Random
 
+import hints
 from checks import Violation
 from machine import Machine
 from routine import await_warnings, expose, shuffled
@@ -79,7 +80,7 @@ def roll_back_majority(runbook: Runbook, choices: Random) -> None:
         site.boot(*others)
     expose(site)
     status = runbook.status()
-    if forks and (status.code == 0 or "fork" not in status.output):
+    if forks and (status.code == 0 or "history_forked" not in hints.codes(status.output)):
         raise Violation("false success", f"status does not report the fork: {status.output}")
 
 

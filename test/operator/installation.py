@@ -34,10 +34,15 @@ pg_resetwal -f "$data"
 class Installation:
     directory: Path
     preload: Path
+    language: str | None = None  # of all messages, as in "de_DE"
 
     @property
     def bindir(self) -> Path:
         return self.directory / "bin"
+
+    @property
+    def locale(self) -> str:
+        return f"{self.language or 'C'}.UTF-8"
 
     def create(self, real_bindir: Path) -> None:
         template = self.directory / "template"
@@ -45,7 +50,11 @@ class Installation:
         options = ["--auth-local=peer", "--auth-host=scram-sha-256", "--data-checksums"]
         options += ["--encoding=UTF8", "--locale=C", "--wal-segsize=1", "--no-sync"]
         subprocess.check_output([real_bindir / "initdb", *options, template])
-        (template / "postgresql.conf").write_text(SETTINGS)
+        (template / "postgresql.conf").write_text(f"{SETTINGS}lc_messages = '{self.locale}'\n")
+        if self.language:
+            target = self.directory / "locales" / self.locale
+            target.parent.mkdir()
+            subprocess.run(["localedef", "-i", self.language, "-f", "UTF-8", target], check=True)
         for program in real_bindir.iterdir():
             if program.name != "initdb":
                 (self.bindir / program.name).symlink_to(program)
@@ -57,12 +66,14 @@ class Installation:
         """Return variables under which storectl finds none of this host's own servers."""
         inherited = ("ASAN_OPTIONS", "LD_LIBRARY_PATH")
         environment = {name: os.environ[name] for name in inherited if name in os.environ}
+        if self.language:
+            environment["LOCPATH"] = str(self.directory / "locales")
         # A store-etcd with AddressSanitizer otherwise refuses to start under LD_PRELOAD.
         sanitizer = f"{environment.get('ASAN_OPTIONS', '')}:verify_asan_link_order=0"
         return environment | {
             "ASAN_OPTIONS": sanitizer,
             "PATH": f"{self.bindir}:/usr/bin:/bin",
             "HOME": str(self.directory),
-            "LANG": "C.UTF-8",
+            "LANG": self.locale,
             "PG_CLUSTER_CONF_ROOT": str(self.directory / "no-clusters"),
         }

@@ -36,6 +36,7 @@ def parse_arguments() -> Namespace:
     add("--jobs", type=int, default=1, help="sequences at a time")
     add("--length", type=int, default=3, help="episodes after the deployment")
     add("--episodes", nargs="+", choices=sequence.EPISODES, help="instead of the seed's choice")
+    add("--language", help="of the servers' and programs' messages, such as de_DE")
     return parser.parse_args()
 
 
@@ -112,7 +113,7 @@ def main() -> int:
     fits = memory.is_dir() and shutil.disk_usage(memory).free > options.jobs * BYTES_PER_JOB
     # Not in TMPDIR, which can be too long for the path of a Unix socket.
     with tempfile.TemporaryDirectory(prefix="operator-", dir=memory if fits else "/tmp") as top:
-        programs = Installation(Path(top), options.preload.absolute())
+        programs = Installation(Path(top), options.preload.absolute(), options.language)
         programs.create(Path(storectl).parent)
         failed = run_all(options, programs)
     print(f"# {options.seeds - failed} passed, {failed} failed")

@@ -81,6 +81,19 @@ class Client:
             return False
         return True
 
+    def speaks_english(self) -> bool:
+        try:
+            self.query("SELECT 1 / 0")
+        except psycopg2.errors.DivisionByZero as error:
+            return bool(error.diag.message_primary == "division by zero")
+        raise AssertionError("the query must fail")
+
+    def is_detached(self) -> bool:
+        try:
+            return self.query("SELECT state FROM store.member_state()") == [("detached",)]
+        except psycopg2.Error:
+            return False
+
     def contents(self) -> dict[str, int]:
         """Return the revision of each write in the node's tables, also of a detached node."""
         try:

@@ -1,6 +1,7 @@
 # Random sequences of storectl commands and machine events; see test/README.md.
 #
 #   make operator-torture [SEEDS=100] [SEED=1] [JOBS=n] [LENGTH=3] [EPISODES='grow clones']
+#       [MESSAGES=de_DE]
 
 build/operator_preload.so: test/operator/preload.c
 	@mkdir -p build

@@ -128,9 +128,7 @@ class Premises:
             return wanted <= {ack.name.rpartition("-")[0] for ack in self.ledger.acks[start:]}
 
         def is_fenced() -> bool:
-            return or_fencing and any(
-                "this node is detached" in look.message for look in self.scene(machines).values()
-            )
+            return or_fencing and any(self.clients[each].is_detached() for each in machines)
 
         expected = f"writes are acknowledged: {sorted(wanted)}"
         wait_until(expected, lambda: are_acknowledged() or is_fenced())

@@ -141,7 +141,7 @@ class Runbook:
 
     def status(self) -> Result:
         before = self.site.scene(self.site.reachable())
-        result = self.run("status")
+        result = self.run("status", "--json")
         if result.code == 0:
             checks.check_ok_is_true(before, self.site.scene(self.site.reachable()))
         return result

@@ -22,7 +22,8 @@ DEPLOYMENTS: list[Episode] = [routine.deploy, routine.grow]
 WEIGHTS: dict[Episode, int] = dict([*routine.WEIGHTS.items(), *disasters.WEIGHTS.items()])
 EPISODES = {episode.__name__: episode for episode in (*DEPLOYMENTS, *WEIGHTS)}
 TIME_LIMIT_SECONDS = 900
-CRASH = re.compile(rb"^TRAP: .*|.*PANIC: .*|.*by signal (4|6|7|8|11)\b.*", re.MULTILINE)
+# In every language, the signal is the next number after the PID.  A PANIC ends with signal 6.
+CRASH = re.compile(rb"^TRAP: .*|.*PANIC: .*|.*(by signal |PID \d+\)[^\d\n]*)(4|6|7|8|11)\b.*", re.M)
 
 
 def plan(seed: int, length: int) -> list[str]:
@@ -43,6 +44,8 @@ def audit(site: Premises) -> None:
     for name, machine in site.members.items():
         client = site.clients[machine]
         wait_until(f"{name} serves", client.serves)
+        if site.programs.language and client.speaks_english():
+            raise Violation("setup", f"{name} does not answer in {site.programs.language}")
         contents = client.contents()
         site.ledger.check_contents(f"member {name}", owed, contents)
         site.ledger.check_history(f"member {name}", contents, client.history())

@@ -1,5 +1,6 @@
 """Shows that each rule accepts a sound observation, and rejects one that breaks it."""
 
+import json
 import unittest
 from dataclasses import replace
 from typing import Any
@@ -154,12 +155,18 @@ class Confirmations(unittest.TestCase):
 
 class Hints(unittest.TestCase):
     def test_only_advice_is_followed(self) -> None:
+        findings = [
+            {"code": "no_quorum", "command": "storectl recover", "host": None},
+            {"code": "member_starting", "command": None, "host": None},
+            {"code": "member_unreachable", "command": "storectl init 'my certs/b'", "host": "b"},
+        ]
         output = (
             'member "a" waits for "storectl init" on b\n'
-            "hint: on host-b, run: storectl init 'my certs/b'\n"
+            f"{json.dumps([{'findings': findings}], indent=4)}\n"
             'storectl: hint: Rebuild it with "storectl member replace c".\n'
         )
-        expected = [Hint(("init", "my certs/b"), "host-b"), Hint(("member", "replace", "c"))]
+        expected = [Hint(("init", "my certs/b"), "b"), Hint(("recover",))]
+        expected.append(Hint(("member", "replace", "c")))
         self.assertEqual(hints.find(output), expected)
 
     def test_sources(self) -> None:

@@ -25,6 +25,7 @@ for (@SEQUENCES)
 		@python, "$top/test/operator/main.py",
 		'--preload' => "$top/build/operator_preload.so",
 		'--artifacts' => "$PostgreSQL::Test::Utils::log_path/operator",
+		'--language' => 'de_DE',
 		'--seed' => $seed,
 		'--episodes' => split(' ', $episodes));
 	diag("$out$err") if $status ne '0';
