@@ -27,7 +27,7 @@
 static const char *const event_names[] = {
 	"TIMER", "RECEIVED", "DURABLE", "APPLIED", "PROPOSED", "READ_REQUESTED",
 	"CONFIG_PROPOSED", "TRANSFER_REQUESTED", "LINK_DOWN", "COMPACTED",
-	"SNAPSHOT_INSTALLED", "DISK_FAILED"
+	"SNAPSHOT_INSTALLED", "DISK_FAILED", "AWAITED"
 };
 
 static const char *const state_names[] = {
@@ -142,6 +142,10 @@ main(int argc, char **argv)
 		fclose(file);
 		return 2;
 	}
+	if (verbose)
+		printf("heartbeat %" PRIu64 " ms, election timeout %" PRIu64 " ms\n",
+			   (uint64_t) node.options.heartbeat_interval_ms,
+			   (uint64_t) node.options.election_timeout_ms);
 	result = replay(file, verbose);
 	fclose(file);
 	return result;

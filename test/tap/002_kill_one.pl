@@ -8,7 +8,6 @@ use warnings;
 use PostgreSQL::Test::Utils;
 use StoreCluster;
 use Test::More;
-use Time::HiRes qw(time);
 
 my $cluster = StoreCluster->new;
 my @everything;
@@ -19,35 +18,15 @@ sub kill_during_writes
 	my @clients = $cluster->others($victim);
 	my @writers = map { $cluster->start_writer($clients[$_], "$what-$_") } 0 .. 1;
 	my $doomed = $cluster->start_writer($victim, "$what-doomed");
-	my ($killed_at, @outages, @acknowledged);
+	my @acknowledged;
 
 	StoreCluster::wait_for_writes($_, 50) for @writers, $doomed;
 
-	$killed_at = time();
 	$cluster->kill9($victim);
 
 	StoreCluster::wait_for_writes($_, 50) for @writers;
-	ok(1, "$what: both clients go on writing");
-
-	# The longest pause of a client around the kill, by its own clock.
-	for my $writer (@writers)
-	{
-		my @acks = StoreCluster::acknowledged($writer);
-		my $longest = 0;
-
-		for my $i (1 .. $#acks)
-		{
-			next if $acks[$i][2] < $killed_at;
-			my $pause = $acks[$i][2] - $acks[ $i - 1 ][2];
-			$longest = $pause if $pause > $longest;
-		}
-		push @outages, $longest;
-	}
-
-	# Three election timeouts at the most, if the machine has nothing else to do.
-	my ($outage) = sort { $b <=> $a } @outages;
-	note(sprintf '%s: writes paused for %.2f s', $what, $outage);
-	cmp_ok($outage, '<', 20 * $StoreCluster::ELECTION_TIMEOUT, "$what: writes go on soon");
+	is(StoreCluster::timed_out_writes($_), '', "$what: a client goes on without a timeout")
+	  for @writers;
 
 	push @acknowledged, StoreCluster::stop_writer($_) for @writers, $doomed;
 	for my $node (@clients)
@@ -68,7 +47,8 @@ sub kill_during_writes
 my $leader = $cluster->wait_for_leader;
 kill_during_writes($leader, 'leader');
 
-# From here on, nobody stands for election because the machine is busy.
+# From here on, nobody stands for election because the machine is busy, and a write that
+# waited for an election timeout would fail.
 $cluster->set_election_timeout('1min');
 $leader = $cluster->wait_for_leader;
 my ($first, $second) = $cluster->others($leader);

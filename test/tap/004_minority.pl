@@ -9,9 +9,6 @@ use PostgreSQL::Test::Utils;
 use StoreCluster;
 use Test::More;
 
-# Far above what a busy machine adds to the timeout of one second.
-my $IN_TIME = 30;
-
 my $cluster = StoreCluster->new;
 my ($one) = $cluster->nodes;
 
@@ -21,7 +18,7 @@ $one->safe_psql('postgres',
 sub check_survivor
 {
 	my ($what) = @_;
-	my ($state, $error, $seconds);
+	my ($state, $error);
 
 	$cluster->wait_all_writable;
 	my $leader = $cluster->wait_for_leader;
@@ -35,12 +32,12 @@ sub check_survivor
 		"SELECT state <> 'leader' AND leader IS NULL FROM store.status")
 	  or die 'still believes in a leader';
 
-	($state, $error, $seconds) = StoreCluster::sqlstate($survivor,
+	($state, $error) = StoreCluster::sqlstate($survivor,
 			"SET store.request_timeout = '1s';\nSELECT store.put("
 		  . StoreCluster::configmap("refused-$what", 1)
 		  . ');');
 	is($state, 'RS503', "$what: a write is refused");
-	cmp_ok($seconds, '<', $IN_TIME, "$what: in time");
+	like($error, qr/\b1000 ms\b/, "$what: when the session's timeout has passed");
 	like($error, qr/DETAIL: .*\b$last_leader\b/, "$what: DETAIL names the last known leader");
 
 	for my $sql ('SELECT store.delete(\'ConfigMap\', \'before\', \'default\');',

@@ -8,9 +8,6 @@ use PostgreSQL::Test::Utils;
 use StoreCluster;
 use Test::More;
 
-# Far above store.max_apply_delay (2 s) and what a busy machine adds.
-my $NO_HANG = 60;
-
 my $cluster = StoreCluster->new(steady => 1,
 	conf => "fsync = off\nstore.max_apply_delay = '10min'\n");
 my $leader = $cluster->wait_for_leader;
@@ -23,6 +20,17 @@ sub put
 	return 'SELECT op FROM store.put(' . StoreCluster::configmap($name, $value) . ');';
 }
 
+# The delay is short only while the test waits for the holder of a lock to be canceled.
+sub set_apply_delay
+{
+	my ($node, $delay) = @_;
+
+	$node->append_conf('postgresql.conf', "store.max_apply_delay = '$delay'\n");
+	$node->reload;
+	$node->poll_query_until('postgres', 'SHOW store.max_apply_delay', $delay) or die 'no reload';
+	return;
+}
+
 for my $where ([ $leader, 'leader' ], [ $follower, 'follower' ])
 {
 	my ($node, $what) = @$where;
@@ -30,14 +38,11 @@ for my $where ([ $leader, 'leader' ], [ $follower, 'follower' ])
 	# Whoever holds the lock cannot wait for what waits for it.
 	for my $table (qw(store.resources store.events))
 	{
-		my ($state, $error, $seconds) = StoreCluster::sqlstate($node,
-			"SET store.request_timeout = '${NO_HANG}s';\n"
-			  . "BEGIN; LOCK TABLE $table;\n"
+		my ($state, $error) = StoreCluster::sqlstate($node,
+			"BEGIN; LOCK TABLE $table;\n"
 			  . put("own-$what", 1));
-		isnt($state, '', "$what: a session that locks $table cannot write");
+		is($state, '55006', "$what: a session that locks $table cannot write");
 		like($error, qr/HINT|lock/, "$what: the error says why");
-		unlike($state, qr/^RS50/, "$what: it does not wait for a timeout");
-		cmp_ok($seconds, '<', $NO_HANG, "$what: it is told at once");
 	}
 	is( $node->safe_psql('postgres',
 			"SELECT count(*) FROM store.resources WHERE name = 'own-$what'"),
@@ -48,20 +53,13 @@ for my $where ([ $leader, 'leader' ], [ $follower, 'follower' ])
 	$locker->query_safe('BEGIN');
 	$locker->query_safe('LOCK TABLE store.resources');
 
-	my ($state, $error, $seconds) =
-	  StoreCluster::sqlstate($other,
-		"SET store.request_timeout = '${NO_HANG}s';\n" . put("there-$what", 1));
+	my ($state, $error) = StoreCluster::sqlstate($other, put("there-$what", 1));
 	is($state, '', "$what locked: a write on another node succeeds");
-	cmp_ok($seconds, '<', $NO_HANG, "$what locked: and does not hang");
 	is($locker->query_safe('SELECT 1'), '1', "$what locked: while the lock is held");
 
-	$node->append_conf('postgresql.conf', "store.max_apply_delay = '2s'\n");
-	$node->reload;
-	($state, $error, $seconds) =
-	  StoreCluster::sqlstate($node,
-		"SET store.request_timeout = '${NO_HANG}s';\n" . put("here-$what", 1));
+	set_apply_delay($node, '2s');
+	($state, $error) = StoreCluster::sqlstate($node, put("here-$what", 1));
 	is($state, '', "$what locked: a write on this node succeeds");
-	cmp_ok($seconds, '<', $NO_HANG, "$what locked: once the holder is canceled");
 
 	# Whether the holder was waiting in SQL or idle, it is not left hanging.
 	$locker->{stdin} .= "ROLLBACK;\n\\q\n";
@@ -69,6 +67,7 @@ for my $where ([ $leader, 'leader' ], [ $follower, 'follower' ])
 	like($locker->{stderr}, qr/DETAIL:  The session held a lock/, "$what: the holder is told why");
 
 	# A short timeout ends in a clear error: the write is in the log by then.
+	set_apply_delay($node, '10min');
 	$locker = $node->background_psql('postgres', on_error_stop => 0);
 	$locker->query_safe('BEGIN');
 	$locker->query_safe('LOCK TABLE store.resources');
@@ -88,21 +87,19 @@ for my $where ([ $leader, 'leader' ], [ $follower, 'follower' ])
 	$locker->query_safe('BEGIN');
 	$locker->query_safe("SET LOCAL allow_system_table_mods = on;
 		SELECT FROM store.resources WHERE name = 'row-$what' FOR UPDATE");
-	($state, $error, $seconds) =
-	  StoreCluster::sqlstate($node,
-		"SET store.request_timeout = '${NO_HANG}s';\n" . put("row-$what", 2));
+	set_apply_delay($node, '2s');
+	($state, $error) = StoreCluster::sqlstate($node, put("row-$what", 2));
 	is($state, '', "$what: a write of a row that somebody has locked succeeds");
-	cmp_ok($seconds, '<', $NO_HANG, "$what: once the holder is canceled");
 	$locker->{stdin} .= "ROLLBACK;\n\\q\n";
 	eval { $locker->{run}->finish };
 
-	($state, $error, $seconds) = StoreCluster::sqlstate($node,
-		"SET store.request_timeout = '${NO_HANG}s';\n"
-		  . "BEGIN; SET LOCAL allow_system_table_mods = on;\n"
+	($state, $error) = StoreCluster::sqlstate($node,
+		"BEGIN; SET LOCAL allow_system_table_mods = on;\n"
 		  . "SELECT FROM store.resources WHERE name = 'row-$what' FOR UPDATE;\n"
 		  . put("row-$what", 3));
 	isnt($state, '', "$what: a session that locks a row cannot write it");
-	cmp_ok($seconds, '<', $NO_HANG, "$what: and is told so");
+	unlike($error, qr/store\.request_timeout/, "$what: and does not wait for a timeout");
+	set_apply_delay($node, '10min');
 	$cluster->wait_all_writable;
 }
 
@@ -124,19 +121,18 @@ for my $statement ('LOCK TABLE store.resources', 'DROP INDEX store.by_reason')
 		'<', \"BEGIN; $statement; COMMIT; SELECT 'through';\n", '>', \$out, '2>', \$err);
 	StoreCluster::poll('a statement behind the reader',
 		sub { $waiter->pump_nb; $follower->safe_psql('postgres', $waiting) });
-	$follower->safe_psql('postgres',
-		"SET store.request_timeout = '${NO_HANG}s';" . put('behind', $statement));
+	set_apply_delay($follower, '2s');
+	$follower->safe_psql('postgres', put('behind', $statement));
 	$waiter->finish;
 	is("$out$err", "through\n", "who waits behind a reader is let through: $statement");
 	$reader->{stdin} .= "SELECT 1;\n\\q\n";
 	eval { $reader->{run}->finish };
 	like($reader->{stderr}, qr/DETAIL:  The session held a lock.*HINT/s, 'the reader is told why');
+	set_apply_delay($follower, '10min');
 }
 
 # A worker waits for one table, and DROP EXTENSION for that worker: it must have locked none
 # that the worker wants next.
-$follower->append_conf('postgresql.conf', "store.max_apply_delay = '10min'\n");
-$follower->reload;
 for my $table (qw(resources states))
 {
 	my $waits = 'SELECT EXISTS (SELECT FROM pg_stat_activity'

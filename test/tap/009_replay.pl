@@ -38,6 +38,12 @@ for my $recording (@recordings)
 }
 cmp_ok($steps, '>', 200, "$steps steps were replayed");
 
+# The golden traces show when a core with these options starts an election.
+is_deeply(
+	[ (run_command([ $replay, '-v', $_ ]))[0] =~ /^heartbeat (\d+) ms, election timeout (\d+) ms/ ],
+	[ 100, 1000 * $StoreCluster::ELECTION_TIMEOUT ],
+	'the core runs with the configured timing') for @recordings;
+
 # The digest of the last step is in the last bytes but for its event; flip one
 # bit in each of the bytes of the last kilobyte, one at a time.
 my ($longest) = sort { -s $b <=> -s $a } @recordings;

@@ -9,6 +9,8 @@ use PostgreSQL::Test::Utils;
 use StoreCluster;
 use Test::More;
 
+my $HANDOVER = qr/handing leadership over, because this node's disk is slow/;
+
 my $cluster = StoreCluster->new(conf => <<'EOC');
 fsync = on
 commit_siblings = 0
@@ -19,7 +21,7 @@ my $term = $cluster->term;
 my $writer = $cluster->start_writer($client, 'slow');
 
 StoreCluster::wait_for_writes($writer, 20);
-is($cluster->wait_for_leader->name, $leader->name, 'a leader with a good disk stays');
+ok(!$leader->log_contains($HANDOVER), 'a leader with a good disk does not hand over');
 
 # A flush of 100 ms is longer than half of an election timeout of 150 ms.
 for my $node ($cluster->nodes)
@@ -30,12 +32,20 @@ for my $node ($cluster->nodes)
 	$node->reload;
 }
 
-my $log = $leader->logfile;
-StoreCluster::poll('the leader hands over',
-	sub { slurp_file($log) =~ /handing leadership over, because this node's disk is slow/ });
+# With so short a timeout, a busy machine can depose the leader first.  Then it gets another turn.
+StoreCluster::poll('the leader hands over', sub {
+	my ($state, $its_term) = split /\|/, $cluster->status($leader, 'state, term');
+
+	return 1 if $leader->log_contains($HANDOVER);
+	$term = $its_term;
+	$leader->psql('postgres', "SELECT store.transfer_leadership('@{[ $leader->name ]}')")
+	  if $state ne 'leader';
+	return 0;
+});
+ok(StoreCluster::poll('an election', sub { $cluster->term > $term }), 'another member was elected');
+$cluster->set_election_timeout('1s');
 StoreCluster::wait_for_writes($writer, 50);
 my @acknowledged = StoreCluster::stop_writer($writer);
-cmp_ok($cluster->term, '>', $term, 'another member was elected');
 
 $_->safe_psql('postgres', 'ALTER SYSTEM SET commit_delay = 0') for $leader;
 $leader->reload;

@@ -35,9 +35,18 @@ sub write_meanwhile
 		'<', \undef, '>&', $output,
 		IPC::Run::timeout($PostgreSQL::Test::Utils::timeout_default));
 
-	$one->poll_query_until('postgres',
-		q{SELECT count(*) = 1 FROM pg_stat_activity
-		WHERE wait_event = 'Extension' AND query ~ 'store.put' AND pid <> pg_backend_pid()});
+	StoreCluster::poll('the write to wait', sub {
+		return 1 if $one->safe_psql('postgres', q{SELECT count(*) FROM pg_stat_activity
+			WHERE wait_event = 'Extension' AND query ~ 'store.put' AND pid <> pg_backend_pid()});
+
+		# It may have timed out before it was seen.
+		$writer->pump_nb;
+		return 0 if $$output eq '';
+		$writer->finish;
+		$$output = '';
+		$writer->start;
+		return 0;
+	});
 	step_clock($seconds);
 	return $writer;
 }
@@ -57,7 +66,7 @@ like($output, qr/RS50[03]/, 'an hour back: the request gives up when its time is
 
 step_clock(0);
 $output = '';
-$writer = write_meanwhile('ahead', '120s', 3600, \$output);
+$writer = write_meanwhile('ahead', '30min', 3600, \$output);
 $cluster->restart_killed($two);
 $writer->finish;
 is($output, "Created\n", 'an hour ahead: the request waits as long as it may');

@@ -11,6 +11,7 @@ use StoreCluster;
 use Test::More;
 
 my $GIVEN_UP = qr/entry \d+ was not committed/;
+my $RAFT_WORKER = q{SELECT pid FROM pg_stat_activity WHERE backend_type = 'store raft worker'};
 
 my $cluster = StoreCluster->new(steady => 1, conf => "store.max_apply_delay = '10min'\n");
 my $leader = $cluster->wait_for_leader;
@@ -53,14 +54,20 @@ sub lock_resources
 	return sub { $session->query_safe('ROLLBACK'); $session->quit };
 }
 
-# Nothing is applied ahead when the others were slow before.
+# Nothing is applied ahead if the previous commit took AHEAD_MAX_MS (500) or more.
 sub kill_others
 {
 	my ($name) = @_;
 
 	$cluster->wait_all_writable;
-	$leader->safe_psql('postgres', 'SELECT store.put(' . StoreCluster::configmap($name, 1) . ')');
+	$leader->poll_query_until('postgres', q{SELECT clock_timestamp() < now() + '400 ms'
+		FROM store.put(} . StoreCluster::configmap($name, 1) . ')') or die 'no write is fast';
+
+	# A raft worker outlives its postmaster for a moment, and could still acknowledge.
+	my @workers = map { $_->safe_psql('postgres', $RAFT_WORKER) } @others;
+
 	$cluster->kill9(@others);
+	kill 'KILL', @workers;
 	return;
 }
 
@@ -100,8 +107,7 @@ kill_others('c');
 $unlock = lock_resources();
 my $third = start_put('third');
 wait_for_lock("backend_type = 'store apply worker'");
-my $worker = $leader->safe_psql('postgres',
-	q{SELECT pid FROM pg_stat_activity WHERE backend_type = 'store raft worker'});
+my $worker = $leader->safe_psql('postgres', $RAFT_WORKER);
 kill('STOP', $worker) == 1 or die "kill: $!";
 $cluster->restart_killed($_) for @others;
 StoreCluster::poll('another leader',

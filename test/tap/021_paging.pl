@@ -142,9 +142,8 @@ ok(@remainder > 0 && @remainder < @all, 'not from the start');
 is("@all[ @all - @remainder .. $#all ]", "@remainder", 'behind the same key');
 
 # Ahead of the store.
-($state) = StoreCluster::sqlstate($other,
-	"SET store.request_timeout = '300ms';\n"
-	  . "SELECT store.list_page('Card', resource_version => $now + 1000);");
+$state = StoreCluster::sqlstate_at_timeout($other,
+	"SELECT store.list_page('Card', resource_version => $now + 1000);");
 is($state, 'RS504', 'a version ahead of the store is waited for, and not for ever');
 
 done_testing();

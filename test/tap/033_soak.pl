@@ -154,8 +154,10 @@ my ($first, @clients);
 my ($shown, $n_terminated) = (0, 0);
 
 # some of them have come and gone, however slow the machine
-while (time() - $start < $seconds || $n_started < $CLIENTS + 10)
+while (time() - $start < $seconds || $n_started < $CLIENTS + 10 || !$first || !$errors{canceled})
 {
+	last if time() - $start > $seconds + $PostgreSQL::Test::Utils::timeout_default;
+
 	my $node = $nodes[ rand @nodes ];
 	my $part = (time() - $start) / $seconds;
 

@@ -14,12 +14,13 @@ my $leader = $cluster->wait_for_leader;
 my ($follower, $other) = $cluster->others($leader);
 
 my $ROWS = q{SELECT w.type, w.resource_version, w.kind, w.namespace, w.name FROM };
+my $n_watches = 0;
 
 # A session whose watch() is under way; its answer is read later.
 sub start_watch
 {
 	my ($node, $call, $set_up) = @_;
-	my $session = { in => '', out => '', err => '', app => 'watch' . int(rand(1_000_000_000)) };
+	my $session = { in => '', out => '', err => '', app => 'watch' . ++$n_watches };
 
 	$session->{run} = IPC::Run::start(
 		[ 'psql', '-XAtq', '-F', '|', '-v', 'ON_ERROR_STOP=1', '-d', $node->connstr('postgres') ],
@@ -30,18 +31,21 @@ sub start_watch
 	return $session;
 }
 
+sub sleeping_pid
+{
+	my ($node, $session) = @_;
+
+	$session->{run}->pump_nb;
+	return $node->safe_psql('postgres', qq{
+		SELECT pid FROM pg_stat_activity WHERE application_name = '$session->{app}'
+			AND wait_event_type = 'Extension'});
+}
+
 sub wait_until_asleep
 {
 	my ($node, $session) = @_;
 
-	return StoreCluster::poll(
-		'the watcher to sleep',
-		sub {
-			$session->{run}->pump_nb;
-			return $node->safe_psql('postgres', qq{
-				SELECT pid FROM pg_stat_activity WHERE application_name = '$session->{app}'
-					AND wait_event_type = 'Extension'});
-		});
+	return StoreCluster::poll('the watcher to sleep', sub { sleeping_pid($node, $session) });
 }
 
 # Return its xmin and its number of relation locks.  This needs a second transaction, because
@@ -117,11 +121,19 @@ is_deeply([ answer($session) ], [ "DELETED|$start|Pod|b|x", "BOOKMARK|$start|||"
 	'a change out of the selection wakes it');
 
 # The end of the timeout moves the bookmark past what did not match.
-$session = start_watch($follower, "store.watch($start, 'Nothing', timeout => '10 s')");
-wait_until_asleep($follower, $session);
-$last = put($follower, 'Secret', 'x', 'b', 2);
-is_deeply([ answer($session) ], ["BOOKMARK|$last|||"],
-	'a bookmark moves on past what did not match');
+my $seconds = 1;
+my $rows = StoreCluster::poll('a write during a watch', sub {
+	$seconds *= 2;
+	$session = start_watch($follower, "store.watch($start, 'Nothing', timeout => '$seconds s')");
+	StoreCluster::poll('the watch', sub { is_done($session) || sleeping_pid($follower, $session) });
+	$last = put($follower, 'Secret', 'x', 'b', $seconds);
+
+	my $was_in_time = sleeping_pid($follower, $session);
+	my @rows = answer($session);
+
+	return $was_in_time && \@rows;
+});
+is_deeply($rows, ["BOOKMARK|$last|||"], 'a bookmark moves on past what did not match');
 
 # A cancel is a cancel, a standing transaction is not hurt by the wait.
 $session = start_watch($follower, "store.watch($last, timeout => '1 hour')");

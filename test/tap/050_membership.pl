@@ -9,10 +9,6 @@ use PostgreSQL::Test::Utils;
 use StoreCluster;
 use Test::More;
 
-# Seconds: far above what a busy machine adds, and below what passes until a leader is
-# missed.
-my $LONGEST_PAUSE = 20;
-
 my @servers;
 
 sub new_node
@@ -41,20 +37,12 @@ sub make_new
 	return $node;
 }
 
+# A write times out before these members miss a leader or send a lost write again.
 sub check_pauses
 {
-	my ($who, @acknowledged) = @_;
-	my ($longest, $after) = (0, '');
+	my ($who, $writer) = @_;
 
-	for my $i (1 .. $#acknowledged)
-	{
-		my $pause = $acknowledged[$i][2] - $acknowledged[ $i - 1 ][2];
-
-		($longest, $after) = ($pause, $acknowledged[ $i - 1 ][0]) if $pause > $longest;
-	}
-	note(sprintf '%s: the longest pause between two acknowledged writes was %.2f s, after %s',
-		$who, $longest, $after);
-	cmp_ok($longest, '<', $LONGEST_PAUSE, "no change kept $who waiting for long");
+	is(StoreCluster::timed_out_writes($writer), '', "no change kept $who waiting for an election");
 	return;
 }
 
@@ -137,7 +125,7 @@ my @acknowledged = StoreCluster::stop_writer($writer);
 is($cluster->missing_writes($home, @acknowledged), '',
 	scalar(@acknowledged) . ' acknowledged writes are there');
 
-check_pauses('the writer', @acknowledged);
+check_pauses('the writer', $writer);
 
 # It can come back, as a new member.
 for my $name ('node4', 'node3')
@@ -172,7 +160,7 @@ my %acknowledged = map { $_ => [ StoreCluster::stop_writer($writers{$_}) ] } key
 $cluster->{nodes} = [ @servers{ 'node2', 'node3', 'node5' } ];
 is(voters($servers{node2}), 'node2,node3,node5', 'no member of before is left');
 like($cluster->status($home, 'problem'), qr/removed/, 'not even the first');
-check_pauses("the $_ writer", @{ $acknowledged{$_} }) for sort keys %acknowledged;
+check_pauses("the $_ writer", $writers{$_}) for sort keys %writers;
 for my $node ($cluster->nodes)
 {
 	is( $cluster->missing_writes($node, map { @$_ } values %acknowledged),

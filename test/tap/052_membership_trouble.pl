@@ -134,7 +134,7 @@ push @{ $cluster->{nodes} }, $late;
 # The leader loses its office while it removes a learner.
 #
 my $leader = $cluster->wait_for_leader;
-my @others = $cluster->others($leader);
+my @others;
 my %workers = map { $_->name => raft_worker($_) } $cluster->nodes;
 
 $leader->safe_psql('postgres', 'SELECT node_id FROM store_internal.raft_admit(' . join(', ',
@@ -143,10 +143,24 @@ $leader->safe_psql('postgres', 'SELECT node_id FROM store_internal.raft_admit(' 
 	StoreCluster::quote($lone->safe_psql('postgres',
 		'SELECT cluster_id FROM store.status')),
 	'(SELECT protocol FROM store.status)') . ')');
-kill 'STOP', $workers{ $_->name } for @others;
-$call = start_call($leader, q{SELECT store.remove_member('ghost')});
-ok($leader->poll_query_until('postgres',
-		q{SELECT count(*) = 0 FROM store.members WHERE name = 'ghost'}),
+
+# If the leader steps down before the call reaches it, the next leader takes its part.
+ok( StoreCluster::poll('a removal without a quorum', sub {
+		my $is_under_way = q{NOT EXISTS (SELECT FROM store.members WHERE name = 'ghost')};
+
+		$cluster->wait_all_writable;
+		$leader = $cluster->wait_for_leader;
+		@others = $cluster->others($leader);
+		kill 'STOP', $workers{ $_->name } for @others;
+		$call = start_call($leader, q{SELECT store.remove_member('ghost')});
+		$leader->poll_query_until('postgres', "SELECT $is_under_way OR s.state <> 'leader'
+			FROM store.status AS s, pg_stat_activity WHERE application_name = 'call'");
+		return 1 if $cluster->status($leader, $is_under_way) eq 't';
+		signal_call($call, 'pg_terminate_backend');
+		end_call($call);
+		kill 'CONT', $workers{ $_->name } for @others;
+		return 0;
+	}),
 	'the removal is under way');
 ok($leader->poll_query_until('postgres', q{SELECT state <> 'leader' FROM store.status}),
 	'the leader has stepped down');

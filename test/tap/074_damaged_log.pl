@@ -154,8 +154,8 @@ for my $case (
 	for my $size (1, 50_000)
 	{
 		my $value = join '', map { chr(97 + rand 26) } 1 .. $size;
-		is( (StoreCluster::sqlstate($node, "SET store.request_timeout = '2s'; SELECT store.put("
-					  . StoreCluster::configmap("$what $size", $value) . ')'))[0],
+		is( StoreCluster::sqlstate_at_timeout($node,
+				'SELECT store.put(' . StoreCluster::configmap("$what $size", $value) . ')'),
 			'RS500', "$what: a write of which nobody knows");
 	}
 	my $segment = $node->safe_psql('postgres', join ' UNION ALL ',

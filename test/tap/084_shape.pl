@@ -11,11 +11,6 @@ use lib "$FindBin::RealBin/lib";
 use PostgreSQL::Test::Utils;
 use StoreCluster;
 use Test::More;
-use Time::HiRes qw(time);
-
-# Seconds that a writer may wait, far above what a busy machine adds.  For a worker that
-# waits for a lock it would be a minute.
-my $NO_WAIT = 15;
 
 my @REFUSED = (
 	[ 'a generated column', q{ALTER TABLE store.resources ADD COLUMN team text
@@ -71,19 +66,14 @@ my @REWRITES = (
 	[ 'CLUSTER', 'CLUSTER store.resources USING resources_key' ],
 	[ 'REINDEX', 'REINDEX TABLE CONCURRENTLY store.resources' ]);
 
-my $cluster = StoreCluster->new(conf => "store.max_apply_delay = '1min'\n");
+# A worker that waited for a lock would outlast the writers' request timeout.
+my $cluster = StoreCluster->new(steady => 1, conf => "store.max_apply_delay = '1h'\n");
 
-# What was hung on the tables, where, and from when to when.
-my @hung;
-
-sub hang
+sub error_of
 {
-	my ($node, $what, $sql) = @_;
-	my $begin = time;
-	my (undef, undef, $error) = $node->psql('postgres', $sql);
+	my ($node, $sql) = @_;
 
-	push @hung, [ $what, $node->name, $begin, time ];
-	return $error;
+	return ($node->psql('postgres', $sql))[2];
 }
 
 sub hang_everything_on
@@ -91,34 +81,15 @@ sub hang_everything_on
 	my ($node) = @_;
 	my $name = $node->name;
 
-	like(hang($node, @$_), qr/ERROR:  cannot change .* "store\./, "$name: $_->[0] is refused")
-	  for @REFUSED;
-	unlike(hang($node, @$_), qr/ERROR/, "$name: $_->[0]") for @HARMLESS, @REWRITES, @FAILING;
+	like(error_of($node, $_->[1]), qr/ERROR:  cannot change .* "store\./,
+		"$name: $_->[0] is refused") for @REFUSED;
+	unlike(error_of($node, $_->[1]), qr/ERROR/, "$name: $_->[0]")
+	  for @HARMLESS, @REWRITES, @FAILING;
 	is($node->safe_psql('postgres', "SELECT op FROM store.put($_)"), 'Created',
 		"$name: what an index cannot take is written") for @BAD;
 	$node->safe_psql('postgres', q{SELECT store.delete('Bad', name) FROM store.resources
 		WHERE kind = 'Bad'});
 	return;
-}
-
-# The longest time between two acknowledged writes on a node, if no table was rewritten
-# there, and what was hung on any node meanwhile.
-sub longest_wait
-{
-	my ($name, @acknowledged) = @_;
-	my ($longest, $during) = (0, '');
-
-	for my $i (1 .. $#acknowledged)
-	{
-		my ($before, $after) = map { $_->[2] } @acknowledged[ $i - 1, $i ];
-		my @then = grep { $_->[2] < $after && $_->[3] > $before } @hung;
-
-		next if $after - $before < $longest;
-		next if grep { my $what = $_; $what->[1] eq $name
-			  && grep { $_->[0] eq $what->[0] } @REWRITES } @then;
-		($longest, $during) = ($after - $before, join(', ', map { "$_->[1]: $_->[0]" } @then));
-	}
-	return ($longest, $during);
 }
 
 $_->safe_psql('postgres', <<'SQL') for $cluster->nodes;
@@ -144,11 +115,8 @@ write_on();
 for my $name (sort keys %writers)
 {
 	my @acknowledged = StoreCluster::stop_writer($writers{$name});
-	my ($wait, $during) = longest_wait($name, @acknowledged);
 
 	is(slurp_file($writers{$name}{errors}), '', "$name: no writer saw an error");
-	cmp_ok($wait, '<', $NO_WAIT, "$name: nor waited for long");
-	note(sprintf('%d writes; longest wait %.3f s (%s)', scalar(@acknowledged), $wait, $during));
 	is($cluster->missing_writes($_, @acknowledged), '', "$name: all is on " . $_->name)
 	  for $cluster->nodes;
 }

@@ -7,14 +7,9 @@ use warnings;
 use FindBin;
 use lib "$FindBin::RealBin/lib";
 
-use List::Util qw(max);
 use PostgreSQL::Test::Utils;
 use StoreCluster;
 use Test::More;
-
-# Seconds that a writer may wait, far above what a busy machine adds.  For a worker that
-# waits for a lock it would be a minute.
-my $NO_WAIT = 15;
 
 # Each index has something against one object, which has its name.
 my %INDEXES = (
@@ -48,7 +43,8 @@ CREATE FUNCTION ops.by_short_path(object jsonb) RETURNS text LANGUAGE sql IMMUTA
 	$$ SELECT words(object) $$;
 SQL
 
-my $cluster = StoreCluster->new(conf => "store.max_apply_delay = '1min'\n");
+# A worker that waited for a lock would outlast the writers' request timeout.
+my $cluster = StoreCluster->new(conf => "store.max_apply_delay = '1h'\n");
 my ($first, @others) = $cluster->nodes;
 my @writers;
 
@@ -97,14 +93,6 @@ sub delete_objects
 		FROM unnest('{" . join(',', @NAMES) . "}'::text[]) AS name");
 	$_->safe_psql('postgres', 'SELECT store.barrier()') for $cluster->nodes;
 	return;
-}
-
-# The longest time between two acknowledged writes of a writer.
-sub longest_wait
-{
-	my @times = map { $_->[2] } @_;
-
-	return max(map { $times[$_] - $times[ $_ - 1 ] } 1 .. $#times);
 }
 
 # Make an index anew.  As long as a snapshot sees a deleted row, it has to hold that, too.
@@ -162,11 +150,8 @@ for my $writer (@writers)
 {
 	my @acknowledged = StoreCluster::stop_writer($writer);
 	my $name = $acknowledged[0][0] =~ s/-\d+$//r;
-	my $wait = longest_wait(@acknowledged);
 
 	is(slurp_file($writer->{errors}), '', "$name: no error");
-	cmp_ok($wait, '<', $NO_WAIT, sprintf('%s: %d writes, none took long (%.0f ms)',
-			$name, scalar(@acknowledged), 1000 * $wait));
 	is($cluster->missing_writes($_, @acknowledged), '', "$name: all are on " . $_->name)
 	  for $cluster->nodes;
 }

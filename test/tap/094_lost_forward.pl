@@ -117,7 +117,7 @@ $follower->poll_query_until('postgres', 'SELECT waiting_requests = 1 FROM store.
 kill('CONT', $worker);
 $follower->poll_query_until('postgres', "SELECT count(*) = 1 FROM pg_locks
 	WHERE NOT granted AND pid = $worker AND relation = 'store.raft_state'::regclass");
-$follower->safe_psql('postgres', "SELECT pg_terminate_backend($worker, 10000)");
+$follower->safe_psql('postgres', "SELECT pg_terminate_backend($worker, 60000)");
 is($successor->safe_psql('postgres', $LENGTH), '0',
 	'nothing is forwarded in a term that is not on disk');
 $locker->query_safe('COMMIT');
@@ -142,7 +142,7 @@ begin_write($follower, $APPEND);
 $successor->poll_query_until('postgres', $LENGTH, '2');
 $successor->safe_psql('postgres', "SELECT store.transfer_leadership('" . $leader->name . "')");
 $worker = $follower->safe_psql('postgres', $WORKER);
-$follower->safe_psql('postgres', "SELECT pg_terminate_backend($worker, 10000)");
+$follower->safe_psql('postgres', "SELECT pg_terminate_backend($worker, 60000)");
 write_behind($_) for qw(after last);
 $holder->query_safe('COMMIT');
 $_->{run}->finish for @writes;

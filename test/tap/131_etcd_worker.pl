@@ -10,6 +10,8 @@ use PostgreSQL::Test::Utils;
 use StoreCluster;
 use Test::More;
 
+my $TIMEOUT = $PostgreSQL::Test::Utils::timeout_default;
+
 my $cluster = StoreCluster->new;
 my %port = map { $_->name => PostgreSQL::Test::Cluster::get_free_port() } $cluster->nodes;
 
@@ -21,7 +23,7 @@ sub ask
 
 	IPC::Run::run(
 		[
-			'curl', '-s', '-m', 10, '-d', encode_json(\%body),
+			'curl', '-s', '-m', $TIMEOUT, '-d', encode_json(\%body),
 			'http://127.0.0.1:' . $port{ $node->name } . "/v3/$path"
 		],
 		'>', \$answer);
@@ -78,7 +80,7 @@ for my $name (qw(sent_bytes_total received_bytes_total round_trip_time_seconds_c
 	my $page = 'http://127.0.0.1:' . $port{ $leader->name } . '/metrics';
 
 	ok(StoreCluster::poll($name, sub {
-		IPC::Run::run([ 'curl', '-s', '-m', 10, $page ], '>', \my $metrics);
+		IPC::Run::run([ 'curl', '-s', '-m', $TIMEOUT, $page ], '>', \my $metrics);
 		return $metrics =~ /^etcd_network_peer_$name\{(To|From)="\w+"\} [1-9]/m;
 	}), "a leader tells of its peers: $name");
 }
@@ -101,8 +103,15 @@ ok(StoreCluster::poll('the new program to report', sub {
 	'and its statistics are those of the new one');
 
 # Two keys with leases of 5 s and an hour.
-my %lease = map { $_ => ask($one, 'lease/grant', TTL => $_)->{ID} } 5, 3600;
-put($one, "lease-$_", 'x', lease => $lease{$_}) for 5, 3600;
+my %lease;
+for my $ttl (3600, 5)
+{
+	StoreCluster::poll('a put before its lease expires', sub {
+		$lease{$ttl} = ask($one, 'lease/grant', TTL => $ttl)->{ID} or return;
+		return ask($one, 'kv/put', key => encode_base64("lease-$ttl", ''),
+			value => encode_base64('x', ''), lease => $lease{$ttl})->{header};
+	});
+}
 $cluster->kill9($leader);
 is(StoreCluster::poll('the short lease to end',
 		sub { ask($two, 'kv/put', key => 'Yg==')->{header} && !defined value($two, 'lease-5') }),

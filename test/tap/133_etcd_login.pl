@@ -15,8 +15,10 @@ use PostgreSQL::Test::Utils;
 use StoreCluster;
 use Test::More;
 
+my $TIMEOUT = $PostgreSQL::Test::Utils::timeout_default;
+
 my $etcdctl = Borrowed::program('etcdctl');
-my $cluster = StoreCluster->new(nodes => 2);
+my $cluster = StoreCluster->new(nodes => 2, steady => 1);
 my ($plain, $tls) = $cluster->nodes;
 my $folder = PostgreSQL::Test::Utils::tempdir;
 my %url;
@@ -58,7 +60,7 @@ sub ask
 
 	IPC::Run::run(
 		[
-			'curl', '-sk', '-m', 20, @options, '-d', encode_json($body),
+			'curl', '-sk', '-m', $TIMEOUT, @options, '-d', encode_json($body),
 			$url{ $node->name } . "/v3/$path"
 		],
 		'>', \$answer);
@@ -153,7 +155,7 @@ sub sign_token
 
 	return "$text." . hmac_sha256_hex($text, $secret);
 }
-is(refusal($plain, '/app/a', '-H', 'Authorization: ' . sign_token('app', 60)), '',
+is(refusal($plain, '/app/a', '-H', 'Authorization: ' . sign_token('app', $TIMEOUT)), '',
 	'a token holds up to its end');
 like(refusal($plain, '/app/a', '-H', 'Authorization: ' . sign_token('app', -1)),
 	qr/invalid auth token/, 'and not longer');
@@ -170,7 +172,7 @@ sub watch
 
 	$watch->{run} = IPC::Run::start(
 		[
-			'curl', '-sN', '-m', 60, '-H', "Authorization: $watch_token", '-d',
+			'curl', '-sN', '-m', $TIMEOUT, '-H', "Authorization: $watch_token", '-d',
 			encode_json({ create_request => { key => encode_base64($key, '') } }),
 			"$url{ $plain->name }/v3/watch"
 		],
@@ -227,8 +229,10 @@ sub etcdctl
 	my ($node, @arguments) = @_;
 	my $said = '';
 
-	IPC::Run::run([ $etcdctl, '--endpoints', $url{ $node->name }, @arguments ],
-		'<', '/dev/null', '>', \$said, '2>', \$said, IPC::Run::timer(60));
+	IPC::Run::run(
+		[   $etcdctl, "--dial-timeout=${TIMEOUT}s", "--command-timeout=${TIMEOUT}s",
+			'--endpoints', $url{ $node->name }, @arguments ],
+		'<', '/dev/null', '>', \$said, '2>', \$said, IPC::Run::timer($TIMEOUT));
 	return $said;
 }
 my @user = ('--user', 'app:secret');

@@ -79,12 +79,12 @@ sub ask
 	return eval { decode_json(answer_of($socket, qr/\}\s*\z/) =~ s/.*?\r\n\r\n//sr) } // {};
 }
 
-# All that the other side says until that looks like this, the connection ends, or 20 s.
+# All that the other side says until that looks like this, or the connection ends.
 sub answer_of
 {
 	my ($socket, $end) = @_;
 	my $answer = '';
-	my $give_up_at = time + 20;
+	my $give_up_at = time + $PostgreSQL::Test::Utils::timeout_default;
 
 	while (time < $give_up_at && $answer !~ $end)
 	{
@@ -154,7 +154,7 @@ sub say_all
 	$socket->blocking(0);
 	$bytes .= frame(PING, 0, 0, 'the end!') if $bytes =~ /^PRI/;
 	my $answer = '';
-	my $give_up_at = time + 20;
+	my $give_up_at = time + $PostgreSQL::Test::Utils::timeout_default;
 	my $sent = 0;
 	while (time < $give_up_at && $answer !~ /the end!/)
 	{

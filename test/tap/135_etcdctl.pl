@@ -13,6 +13,8 @@ use PostgreSQL::Test::Utils;
 use StoreCluster;
 use Test::More;
 
+my $TIMEOUT = $PostgreSQL::Test::Utils::timeout_default;
+
 # Debian's is old; a newer one on the path is better.
 my ($etcdctl) = sort { version_of($b) cmp version_of($a) } grep { -x }
   Borrowed::program('etcdctl'), map { "$_/etcdctl" } split /:/, $ENV{PATH};
@@ -46,8 +48,9 @@ sub run
 	my ($arguments, $input, $until) = @_;
 	my ($said, $complaints) = ('', '');
 	my $who = $arguments =~ /--endpoints/ ? '' : "--endpoints=$endpoints ";
-	my $run = IPC::Run::start([ $etcdctl, split(' ', $who . $arguments) ],
-		'<', \($input // ''), '>', \$said, '2>', \$complaints, IPC::Run::timer(120));
+	my @timeouts = map { "--$_-timeout=${TIMEOUT}s" } qw(dial command);
+	my $run = IPC::Run::start([ $etcdctl, @timeouts, split(' ', $who . $arguments) ],
+		'<', \($input // ''), '>', \$said, '2>', \$complaints, IPC::Run::timer($TIMEOUT));
 
 	if ($until)
 	{

@@ -209,6 +209,7 @@ hear(Watcher *watcher, Chain *chain, PGnotify *notify)
 	if (heard.previous > watcher->last)
 	{
 		watcher->repairs++;
+		progress.has_gap = true;
 		if (!repair(watcher))
 			return false;
 		if (watcher->last < heard.index)

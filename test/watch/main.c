@@ -22,7 +22,10 @@
 #include <unistd.h>
 
 /* Until then, all watchers should have arrived when all is quiet. */
-#define DRAIN_LIMIT_MS	60000
+#define DRAIN_LIMIT_MS	180000
+
+/* However slow the machine, the trouble lasts for this many revisions. */
+#define MIN_REVISIONS	300
 
 #define N_STREAMS		(N_WATCHERS + N_LISTENERS)
 
@@ -140,6 +143,10 @@ run(void)
 	nemesis = start_thread(nemesis_main, NULL);
 
 	(void) wait_in_phase(PHASE_TROUBLE, check.seconds * 1000);
+	limit = now_ms() + DRAIN_LIMIT_MS;
+	while ((progress.newest < progress.start + MIN_REVISIONS || !progress.has_gap) &&
+		   now_ms() < limit)
+		(void) wait_in_phase(PHASE_TROUBLE, 100);
 	enter_phase(PHASE_QUIET);
 	pthread_join(nemesis, NULL);
 	for (int i = 0; i < N_WRITERS; i++)

@@ -39,6 +39,7 @@ typedef struct Progress
 	_Atomic int64_t start;		/* applied when the first writer began */
 	_Atomic int64_t newest;		/* the newest acknowledged write */
 	_Atomic int64_t final;		/* where watchers may stop; 0: not known yet */
+	_Atomic bool has_gap;		/* a listener has met a gap within a connection */
 } Progress;
 
 extern Progress progress;

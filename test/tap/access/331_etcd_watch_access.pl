@@ -13,7 +13,8 @@ use Test::More;
 my $MANY = 600;
 my $SECRET = b64('private');
 
-my $cluster = EtcdCluster->new(nodes => 1, conf => "store.etcd_anonymous_role = 'app'\n");
+my $cluster = EtcdCluster->new(nodes => 1,
+	conf => "store.etcd_anonymous_role = 'app'\nstore.max_apply_delay = 1h\n");
 my ($node) = $cluster->nodes;
 
 $cluster->add_role('operator', write => '');
@@ -169,7 +170,7 @@ for my $case ([ '3.4', 'secret', 'token' ], [ '3.4', 'wrong', 'not enabled' ],
 		qr/\Q$expected\E$/x, "a login of a $version client with '$password': $expected");
 }
 
-my $lease = sprintf '%x', call('lease/grant', ID => 7, TTL => 6)->{ID};
+my $lease = sprintf '%x', call('lease/grant', ID => 7, TTL => 60)->{ID};
 my $renewer = start_etcdctl(qw(--user web:secret lease keep-alive), $lease);
 my $watcher = start_etcdctl(qw(--user web:secret watch kept));
 my $anonymous = watch({ as => '' }, 'kept');

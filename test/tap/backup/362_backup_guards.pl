@@ -104,10 +104,8 @@ sub imports_uid
 {
 	my ($name, $role) = @_;
 
-	# A duplicate uid would stop the apply worker.
-	return outcome($node, qq{SET store.request_timeout = '15s';
-		SELECT object #>> '{metadata,uid}' = '$UID' FROM store.import(@{[ exported($name, 1) ]});
-		RESET store.request_timeout}, $role);
+	return outcome($node, qq{SELECT object #>> '{metadata,uid}' = '$UID'
+		FROM store.import(@{[ exported($name, 1) ]})}, $role);
 }
 
 is(imports_uid('by-writer', 'writer'), 'f', 'a writer cannot choose a uid');

@@ -113,10 +113,13 @@ turns_clients_away($two, $watch, 'removed member');
 $two->stop;
 
 # Loss of quorum.
-$cluster->configure($leader, "store.request_timeout = '1s'");
+my $lease = $cluster->request($leader, 'lease/grant', { TTL => 3600 })->{ID};
+$cluster->request($leader, 'election/campaign', { name => b64('office'), lease => $lease });
 $watch = watch($leader);
 my $observer =
   $cluster->stream($leader, 'election/observe', { name => b64('office') }, @require_leader);
+$cluster->await($observer, qr/"kv"/) or die "no observer: $observer->{output}\n";
+$cluster->configure($leader, "store.request_timeout = '1s'");
 $one->stop;
 my $response = $cluster->request($leader, 'kv/put', \%key);
 is("@$response{qw(code message)}", '14 etcdserver: request timed out', 'a timeout is Unavailable');

@@ -10,7 +10,8 @@ use PostgreSQL::Test::Utils;
 use Seed qw(seed);
 use Test::More;
 
-my $cluster = EtcdCluster->new(nodes => 1, conf => "store.history_size = 24MB\n");
+my $cluster = EtcdCluster->new(nodes => 1,
+	conf => "store.history_size = 24MB\nstore.max_apply_delay = 1h\n");
 my ($node) = $cluster->nodes;
 my $seed = seed();
 

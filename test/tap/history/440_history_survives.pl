@@ -93,7 +93,7 @@ sub refuses_old_clients
 	my ($node, $when) = @_;
 	my %calls = (
 		'a watch' => "store.watch($last)",
-		'a waiting watch' => "store.watch($last, timeout => '1s')",
+		'a waiting watch' => "store.watch($last, timeout => '1min')",
 		'store.get()' => "store.get('Pod', 'a', 'n', resource_version => $last)",
 		'a list' => "store.list_page('Pod', resource_version => $last,"
 		  . " resource_version_match => 'Exact')",

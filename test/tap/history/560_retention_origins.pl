@@ -10,7 +10,7 @@ use PostgreSQL::Test::Utils;
 use Storectl qw(fails);
 use Test::More;
 
-my $node = server('node', "store.history_retention = 0\nfsync = on\n");
+my $node = server('node', "store.history_retention = 0\nfsync = on\nstore.max_apply_delay = 1h\n");
 my $HEALTH = q{SELECT status || ': ' || message FROM store.health()};
 
 sub compacted
@@ -175,7 +175,8 @@ like(sql($node, $HEALTH), qr/\AOK/x, 'running and finished mirrors are healthy')
 checkpoint('/forked/', 'following', 60);
 is(sql($node, $HEALTH, 'monitor'), 'WARNING: mirror is stalled: "/forked/" (see store.mirrors)',
 	'a dead mirror is a warning');
-my @status = ('status', '--dsn', $node->connstr('postgres') . ' user=monitor');
+my @status = ('status', '--timeout', $PostgreSQL::Test::Utils::timeout_default,
+	'--dsn', $node->connstr('postgres') . ' user=monitor');
 fails(\@status, 4, qr{mirror\ of\ "/forked/"\ is\ stalled.*--remove}sx,
 	'storectl status names it, and what to do');
 

@@ -563,7 +563,8 @@ sub quote
 
 A client that puts one object after the other on a node, forever, whatever
 errors it gets, and notes what was acknowledged.  stop_writer() ends it and
-returns [name, resource_version, time] of each acknowledged write, in order.
+returns [name, resource_version] of each acknowledged write, in order.
+timed_out_writes() returns the errors of those that waited out store.request_timeout.
 
 =cut
 
@@ -573,7 +574,7 @@ my $WRITER = q{
 	for (my $i = 1;; $i++)
 	{
 		my $name = "$prefix-$i";
-		print "SELECT '$name', w.resource_version, extract(epoch from clock_timestamp()) "
+		print "SELECT '$name', w.resource_version "
 		  . "FROM store.put('{\"apiVersion\": \"v1\", \"kind\": \"ConfigMap\", "
 		  . "\"metadata\": {\"name\": \"$name\", \"namespace\": \"writers\"}, "
 		  . "\"data\": {\"value\": \"$i\"}}') w;\n"
@@ -594,13 +595,20 @@ sub start_writer
 	return { run => $run, file => $file, errors => $errors };
 }
 
+sub timed_out_writes
+{
+	my ($writer) = @_;
+
+	return join '', grep { /store\.request_timeout/ } split /^/, slurp_file($writer->{errors});
+}
+
 sub acknowledged
 {
 	my ($writer) = @_;
 
 	return unless -e $writer->{file};
 	return map { [ split /\|/ ] }
-	  grep { /^\S+\|\d+\|[\d.]+$/ } split /\n/, slurp_file($writer->{file});
+	  grep { /^\S+\|\d+$/ } split /\n/, slurp_file($writer->{file});
 }
 
 =pod
@@ -735,7 +743,7 @@ sub through_sessions
 
 	$node->safe_psql('postgres', "ALTER PROCEDURE store_internal.$from RENAME TO $to");
 	$node->safe_psql('postgres', q{
-		SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity
+		SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity
 		WHERE application_name LIKE 'store connection from %'});
 	return;
 }
@@ -785,8 +793,14 @@ sub manifests
 
 =item sqlstate(node, sql)
 
-Run SQL that should fail; returns (SQLSTATE, whole error text, seconds).  The
+Run SQL that should fail; returns (SQLSTATE, whole error text).  The
 SQLSTATE is '' if it did not fail.
+
+=item sqlstate_at_timeout(node, sql)
+
+The SQLSTATE of a request that the store accepts but cannot finish.  It gets a short
+store.request_timeout, which is doubled for as long as the result is RS503, because a busy
+machine may not get as far as accepting it.
 
 =back
 
@@ -801,7 +815,22 @@ sub sqlstate
 	my ($state) = $stderr =~ /ERROR:  (\w{5}):/;
 
 	note("after ${seconds} s: $stderr");
-	return ($state // '', $stderr, $seconds);
+	return ($state // '', $stderr);
+}
+
+sub sqlstate_at_timeout
+{
+	my ($node, $sql) = @_;
+	my $timeout_ms = 250;
+
+	return poll(
+		'a request to be accepted',
+		sub {
+			$timeout_ms *= 2;
+			my ($state) = sqlstate($node, "SET store.request_timeout = $timeout_ms; $sql");
+
+			return $state ne 'RS503' && ($state || '00000');
+		});
 }
 
 1;

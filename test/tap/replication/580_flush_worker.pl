@@ -48,10 +48,9 @@ sub write_without_flush
 
 	return StoreCluster::poll('a write without a flush', sub {
 		my $before = $flushed->();
-		my ($state) =
-		  StoreCluster::sqlstate($node, q{SET store.request_timeout = '500ms';} . put());
+		my $state = StoreCluster::sqlstate_at_timeout($node, put());
 
-		return $state || 'success' if $flushed->() eq $before;
+		return $state if $flushed->() eq $before;
 		note("a held member flushed, and the write returned '$state'");
 		return;
 	});

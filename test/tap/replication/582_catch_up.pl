@@ -8,8 +8,8 @@ use PostgreSQL::Test::Utils;
 use Test::More;
 
 # With TLS, a session relays the messages.
-my $cluster = EtcdCluster->new(nodes => 3, steady => 1,
-	conf => "store.election_timeout = 30s\nstore.request_timeout = 3min\n");
+my $cluster = EtcdCluster->new(nodes => 3,
+	conf => "store.election_timeout = 10min\nstore.request_timeout = 3min\n");
 my $leader = $cluster->wait_for_leader;
 my ($follower) = $cluster->others($leader);
 my $MB = 2**20;

@@ -56,7 +56,8 @@ sub etcd_put
 	my $admin = "$top/$bundles/admin";
 
 	return ($etcdctl, "--endpoints=https://127.0.0.1:$etcd_port{$name}", "--cacert=$admin/ca.crt",
-		"--cert=$admin/client.crt", "--key=$admin/client.key", qw(--command-timeout=60s put k v));
+		"--cert=$admin/client.crt", "--key=$admin/client.key",
+		qw(--dial-timeout=60s --command-timeout=60s put k v));
 }
 
 my $PUT = q{SELECT store.put('{"apiVersion": "v1", "kind": "ConfigMap", "metadata":
@@ -92,7 +93,7 @@ sub under_writes
 	my $output = '';
 
 	unlink "$top/stop";
-	$writer = IPC::Run::start([ 'timeout', 300, 'sh', '-c',
+	$writer = IPC::Run::start([ 'timeout', 900, 'sh', '-c',
 		"while $round; do test -e $top/stop && exit 0; done; exit 1" ], '&>', \$output);
 	$action->();
 	overwrite("$top/stop", '');
@@ -157,7 +158,8 @@ is(slurp_file((glob "$top/certs/ca.retired.*/old.key")[0]), $old_key, 'the old k
 for my $name (@names)
 {
 	like((capture(psql($name, 'trust'), '-c', $PUT))[2], qr/SSL error/, "$name refuses old SQL");
-	isnt((capture(etcd_put($name, 'trust'), '--command-timeout=1s'))[0], 0, 'and etcd clients');
+	isnt((capture(etcd_put($name, 'trust'), qw(--dial-timeout=2s --command-timeout=1s)))[0],
+		0, 'and etcd clients');
 	is((capture(psql($name, 'drop'), '-c', $PUT))[0], 0, "$name still replicates");
 }
 fails(init('a', 'trust'), 5, qr/The CA differs/, 'init notices an outdated directory');
