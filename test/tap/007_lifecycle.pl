@@ -302,8 +302,8 @@ ok($one->poll_query_until('postgres', 'SELECT problem IS NULL FROM store.status'
 
 $one->append_conf('postgresql.conf', "fsync = off\n");
 $one->reload;
-ok( $one->poll_query_until('postgres', q{SELECT problem ~ 'fsync' FROM store.status}),
-	'a server that forgets what it promised says so');
+StoreCluster::has_problem($one, 'unsafe_setting', 'a server that forgets what it promised says so',
+	objects => 'fsync');
 my ($lonely) = $cluster->others($cluster->wait_for_leader);
 is_prompt($lonely, 'DROP EXTENSION store', 'a member can drop the extension');
 for my $member (grep { $_ != $lonely } $cluster->nodes)

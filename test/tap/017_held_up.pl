@@ -35,19 +35,6 @@ sub put
 		'SELECT op FROM store.put(' . StoreCluster::configmap($name, 1) . ')');
 }
 
-sub health_becomes
-{
-	my ($node, $pattern, $name) = @_;
-	my $health = '';
-
-	ok( StoreCluster::poll($name, sub {
-				$health = $node->safe_psql('postgres',
-					q{SELECT status || ': ' || message FROM store.health()});
-				return $health =~ $pattern;
-			}), $name) or diag($health);
-	return;
-}
-
 sub worker_pid
 {
 	my ($node, $kind) = @_;
@@ -75,13 +62,12 @@ for my $case (
 		SELECT pg_backend_pid()");
 
 	put($other, 'meanwhile');
-	health_becomes($node,
-		qr/the $worker worker waits for a lock on "$table" held by process $pid\b/,
-		"$what: is named, with who holds it");
+	StoreCluster::has_problem($node, 'worker_blocked', "$what: is named, with who holds it",
+		message => qr/\b$worker\b.*"$table".* $pid\b/);
 	like($cluster->status($node, 'problem'), qr/process $pid\b/, "$what: in store.status, too");
 	$node->append_conf('postgresql.conf', "store.max_apply_delay = '200ms'\n");
 	$node->reload;
-	health_becomes($node, qr/^OK/, "$what: is not for ever");
+	StoreCluster::becomes_healthy($node, "$what: is not for ever");
 	is( $node->safe_psql('postgres', "SELECT last_blocker_pid = $pid FROM store.stat_apply"),
 		't', "$what: who held it can be seen afterwards");
 	$session->{run}->kill_kill;
@@ -93,39 +79,40 @@ cast('follower');
 $follower->safe_psql('postgres',
 	q{BEGIN; LOCK TABLE store.resources IN SHARE MODE; PREPARE TRANSACTION 'forgotten'});
 put($other, 'meanwhile');
-health_becomes($follower, qr/held by a prepared transaction/,
-	'a prepared transaction is named');
+StoreCluster::has_problem($follower, 'worker_blocked', 'a prepared transaction is named',
+	message => qr/prepared/);
 $follower->safe_psql('postgres', q{ROLLBACK PREPARED 'forgotten'});
-health_becomes($follower, qr/^OK/, 'and has to be ended by hand');
+StoreCluster::becomes_healthy($follower, 'and has to be ended by hand');
 
 # ---------------------------------------------------------------------------
 # Processes that do not run
 # ---------------------------------------------------------------------------
 
 for my $case (
-	[ 'follower', 'raft', qr/the raft worker has made no progress for \d+ s/ ],
-	[ 'leader', 'raft', qr/the raft worker has made no progress for \d+ s/ ],
-	[ 'follower', 'apply', qr/committed entries have been waiting to be applied for \d+ s/ ])
+	[ 'follower', 'raft', 'raft_stalled' ],
+	[ 'leader', 'raft', 'raft_stalled' ],
+	[ 'follower', 'apply', 'apply_stalled' ])
 {
-	my ($role, $worker, $pattern) = @$case;
+	my ($role, $worker, $code) = @$case;
 	my $node = cast($role);
 	my $pid = worker_pid($node, $worker);
 
 	kill 'STOP', $pid;
 	put($other, 'meanwhile');
-	health_becomes($node, qr/^CRITICAL: .*$pattern/, "$role without its $worker worker");
+	StoreCluster::has_problem($node, $code, "$role without its $worker worker",
+		health => 'CRITICAL');
 	kill 'CONT', $pid;
-	health_becomes($node, qr/^OK/, 'and with it again');
+	StoreCluster::becomes_healthy($node, 'and with it again');
 }
 
 # One that sleeps until it is asked, because there are no others, is asked by those who look.
 my $alone = StoreCluster->server('alone');
 
 $alone->safe_psql('postgres', 'CREATE EXTENSION store; SELECT store.barrier()');
-health_becomes($alone, qr/^OK/, 'a cluster of one is well');
+StoreCluster::becomes_healthy($alone, 'a cluster of one is well');
 kill 'STOP', worker_pid($alone, 'raft');
-health_becomes($alone, qr/^CRITICAL: .*the raft worker has made no progress for \d+ s/,
-	'and says so without its raft worker, though nothing is written');
+StoreCluster::has_problem($alone, 'raft_stalled',
+	'and says so without its raft worker, though nothing is written', health => 'CRITICAL');
 
 # Drivers pass by such a node, if the role wants that.
 $alone->safe_psql('postgres', 'CREATE ROLE app LOGIN; CREATE ROLE other LOGIN;
@@ -145,7 +132,7 @@ my $passed_by = $alone->background_psql('postgres',
 	on_error_stop => 0, extra_params => [ '-U', 'app' ]);
 is($passed_by->query_safe($shown), 'on', 'who comes all the same can read');
 kill 'CONT', worker_pid($alone, 'raft');
-health_becomes($alone, qr/^OK/, 'and with it again');
+StoreCluster::becomes_healthy($alone, 'and with it again');
 $passed_by->{stdin} .= "SELECT 1;\n\\q\n";
 eval { $passed_by->{run}->finish };
 like($passed_by->{stderr}, qr/the store is available again on this node/,

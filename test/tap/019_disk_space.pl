@@ -28,15 +28,6 @@ sub demand
 	return;
 }
 
-sub is_problem
-{
-	my ($node, $pattern, $name) = @_;
-
-	ok( StoreCluster::poll($name,
-			sub { ($cluster->status($node, 'problem') // '') =~ $pattern }), $name);
-	return;
-}
-
 # How a put on a node ends: 'ok', or its SQLSTATE.
 sub put
 {
@@ -76,7 +67,7 @@ is($one->safe_psql('postgres', 'SELECT string_agg(place, $$, $$ ORDER BY place) 
 # ---------------------------------------------------------------------------
 
 demand($one, 2_000_000_000);
-is_problem($one, qr/short of disk space/, 'a follower notices');
+StoreCluster::has_problem($one, 'disk_full', 'a follower notices');
 my $text = is_refused($one, 'it refuses a put');
 like($text, qr/DETAIL:  The file system of its .* \d+ MB free; store\.min_free_space is 20/,
 	'how much is free, and where');
@@ -139,7 +130,7 @@ is($cluster->wait_for_leader->name, $leader->name, 'and goes on leading');
 demand($one, 0);
 ok( StoreCluster::poll('space again', sub { (put($one, 'again'))[0] eq 'ok' }),
 	'with space again it takes writes');
-is_problem($one, qr/^$/, 'and has no problem');
+StoreCluster::becomes_healthy($one, 'and has no problem');
 
 # ---------------------------------------------------------------------------
 # Tablespaces
@@ -181,12 +172,12 @@ my ($least, $most, $place) = split /\|/, $one->safe_psql('postgres',
 	'SELECT min(free_bytes) >> 20, max(free_bytes) >> 20,
 		(array_agg(place ORDER BY free_bytes))[1] FROM store.stat_disk');
 demand($one, int(($least + $most) / 2) + 1);
-is_problem($one, qr/short of disk space/, 'the fullest decides');
+StoreCluster::has_problem($one, 'disk_full', 'the fullest decides');
 $place = $place =~ /"/ ? qr/tablespace "\w+"/ : qr/[\w ]+/;
 like(is_refused($one, 'it refuses a put'), qr/The file system of its $place has \d+ MB free/,
 	'and is named');
 demand($one, 0);
-is_problem($one, qr/^$/, 'with space again there is no problem');
+StoreCluster::becomes_healthy($one, 'with space again there is no problem');
 $one->safe_psql('postgres', "ALTER $_ SET TABLESPACE pg_default") for values %moved;
 is_watched('', 'what is moved back is not watched any more');
 $one->safe_psql('postgres', "DROP TABLESPACE $_") for keys %moved;
@@ -212,7 +203,7 @@ is_refused($leader, 'the former leader does not');
 # ---------------------------------------------------------------------------
 
 demand($third, 2_000_000_000);
-is_problem($heir, qr/too few members have disk space/, 'the leader closes the cluster');
+StoreCluster::has_problem($heir, 'cluster_disk_full', 'the leader closes the cluster');
 $text = is_refused($heir, 'and refuses, though it has space itself');
 like($text, qr/too few members have disk space/, 'for the sake of the others');
 is_refused($third, 'so does the one that has none');

@@ -226,14 +226,15 @@ $_->stop('immediate') for @away;
 # No other client makes a request here: one that inherited the slot would clear it.
 my $WAITING = 'SELECT waiting_requests FROM store.stat_raft';
 my $victim = IPC::Run::start(
-	[ qw(psql -Xq -d), $alone->connstr('postgres') . ' application_name=victim',
+	[ qw(psql -Xq -v VERBOSITY=sqlstate -d),
+		$alone->connstr('postgres') . ' application_name=victim',
 		-c => q{SET store.request_timeout = '10min'}, -c => $PUT =~ s/%[IV]/0/gr ],
 	'>&', \my $output);
 ok($alone->poll_query_until('postgres', $WAITING, '1'), 'a write waits for a quorum');
 $alone->safe_psql('postgres',
 	q{SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'victim'});
 $victim->finish;
-like($output, qr/administrator command/, 'its session is terminated');
+like($output, qr/57P01/, 'its session is terminated');
 ok($alone->poll_query_until('postgres', $WAITING, '0'), 'the request is withdrawn');
 
 my @impatient = map { start_client($alone, 'impatient') } 1 .. 4;

@@ -23,7 +23,8 @@ sub start_watch
 	my $session = { in => '', out => '', err => '', app => 'watch' . ++$n_watches };
 
 	$session->{run} = IPC::Run::start(
-		[ 'psql', '-XAtq', '-F', '|', '-v', 'ON_ERROR_STOP=1', '-d', $node->connstr('postgres') ],
+		[ qw(psql -XAtq -F | -v ON_ERROR_STOP=1 -v VERBOSITY=verbose -d),
+			$node->connstr('postgres') ],
 		'<', \$session->{in}, '>', \$session->{out}, '2>', \$session->{err});
 	$session->{in} = ($set_up // '') . "SET application_name = '$session->{app}';\n"
 	  . "$ROWS $call AS w;\n\\echo done\n";
@@ -140,7 +141,7 @@ $session = start_watch($follower, "store.watch($last, timeout => '1 hour')");
 wait_until_asleep($follower, $session);
 $follower->safe_psql('postgres', "SELECT pg_cancel_backend(pid) FROM pg_stat_activity
 	WHERE application_name = '$session->{app}'");
-like((answer($session))[0], qr/canceling statement due to user request/, 'it can be canceled');
+like((answer($session))[0], qr/57014/, 'it can be canceled');
 
 my $watcher = $follower->background_psql('postgres');
 $watcher->query_safe('BEGIN');
@@ -172,7 +173,7 @@ is_deeply([ answer($session) ], [ "MODIFIED|$last|Pod|c|z", "BOOKMARK|$last|||" 
 	'and what does is told then');
 my ($state, $text) = StoreCluster::sqlstate($follower, "SELECT store.watch($start)");
 is($state, 'RS410', 'who comes back from below the floor is refused');
-like($text, qr/The history begins at $floor\./, 'and told where the history begins');
+like($text, qr/ $floor\./, 'and told where the history begins');
 
 # 50 stalled watchers delay nobody: they wait, or do not read what they got.
 my @stalled = map { start_watch($follower, "store.watch($last, 'Nothing', timeout => '1 hour')") }

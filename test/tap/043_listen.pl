@@ -199,12 +199,9 @@ my $pid = pid_of($stuck);
 $stuck->query_safe('BEGIN');
 @made = map { put('Pod', 'mine', $_ x 3500) } 0 .. 9;
 push @made, map { put('Pod', 'mine', $_ x 3500) } 0 .. 9 for 1 .. 4;
-StoreCluster::poll('the problem to be noticed',
-	sub { return $cluster->status($node, 'problem') =~ /notifications wait/ });
-my $problem = $cluster->status($node, 'problem');
-note($problem);
-like($problem, qr/; process $pid, which listens in database "postgres", has been idle in trans/,
-	'the process that holds up notifications is named');
+StoreCluster::has_problem($node, 'notify_queue_full',
+	'the process that holds up notifications is named',
+	message => qr/ $pid\b.*"postgres".*idle in transaction/);
 cmp_ok(usage(), '<', 30 / 2**20, 'the queue is left to others');
 @heard = hear($all);
 cmp_ok(scalar @heard, '<', scalar @made, 'not everything is published');

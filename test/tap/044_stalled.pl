@@ -158,11 +158,10 @@ my $deaf = WireClient->new($node);
 $deaf->query('LISTEN store');
 $start = put('Pod', 'the first that is heard');
 $last = put_many('third', 150);
-StoreCluster::poll('the queue to fill',
-	sub { return $cluster->status($node, 'problem') =~ /notifications wait/ });
-my ($pid, $problem) = ($deaf->pid, $cluster->status($node, 'problem'));
-like($problem, qr/; process $pid, which listens in database "postgres", has been waiting for its/,
-	'the process whose client does not read is named');
+my $pid = $deaf->pid;
+StoreCluster::has_problem($node, 'notify_queue_full',
+	'the process whose client does not read is named',
+	message => qr/ $pid\b.*"postgres".*waiting for its/);
 my $notified = $cluster->status($node, 'notified_index');
 cmp_ok($notified, '<', $last, 'notifications wait for it');
 $last = put_many('fourth', 150);
@@ -215,7 +214,7 @@ my $worker = stuck_notify_worker(0);
 $notified = $cluster->status($node, 'notified_index');
 $node->safe_psql('postgres', "SELECT pg_cancel_backend($worker)");
 my $another = stuck_notify_worker($worker);
-like($cluster->status($node, 'problem'), qr/^notifications are delayed: the notify worker failed/,
+StoreCluster::has_problem($node, 'notify_failed',
 	'a failure is a problem until something is published');
 push @made, map { put('Pod', "nor this $_") } 1 .. 10;
 is($cluster->status($node, 'notified_index'), $notified, 'nothing counts as published');

@@ -102,8 +102,7 @@ StoreCluster::wait_for_writes($writer, 20);
 # Removed while it was down: it learns of it when it wants to be elected, and goes quiet.
 $servers{node4}->append_conf('postgresql.conf', "store.election_timeout = '1s'\n");
 $servers{node4}->start;
-ok( $servers{node4}->poll_query_until('postgres',
-		q{SELECT state = 'detached' AND problem ~ 'removed' FROM store.status}),
+StoreCluster::has_problem($servers{node4}, 'removed',
 	'a member that was removed while it was down hears of it');
 
 # What is left there can be read, and not written.
@@ -159,7 +158,7 @@ my %acknowledged = map { $_ => [ StoreCluster::stop_writer($writers{$_}) ] } key
 
 $cluster->{nodes} = [ @servers{ 'node2', 'node3', 'node5' } ];
 is(voters($servers{node2}), 'node2,node3,node5', 'no member of before is left');
-like($cluster->status($home, 'problem'), qr/removed/, 'not even the first');
+StoreCluster::has_problem($home, 'removed', 'not even the first');
 check_pauses("the $_ writer", $writers{$_}) for sort keys %writers;
 for my $node ($cluster->nodes)
 {

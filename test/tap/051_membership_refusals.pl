@@ -280,9 +280,8 @@ for my $case ([ 'the leader', $leader ], [ 'a follower', $cluster->others($leade
 	{
 		$node->append_conf('postgresql.conf', "store.advertise = '$bad'\n");
 		$node->reload;
-		ok( $node->poll_query_until('postgres',
-				"SELECT problem ~ 'cannot reach this node at \"$bad' FROM store.status"),
-			"an address of $who that does not work is a problem: $bad");
+		StoreCluster::has_problem($node, 'address_unreachable',
+			"an address of $who that does not work is a problem: $bad", message => qr/"\Q$bad/);
 		for my $there ($cluster->nodes)
 		{
 			is( $there->safe_psql('postgres', 'SELECT conninfo FROM store.members WHERE name = '

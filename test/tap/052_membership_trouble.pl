@@ -190,13 +190,10 @@ $leader->safe_psql('postgres',
 # The leader that removed it would go on telling it for a while.
 $leader->safe_psql('postgres', 'SELECT store.transfer_leadership()');
 $gone->start;
-ok($gone->poll_query_until('postgres',
-		q{SELECT state = 'detached' AND problem ~ 'removed' FROM store.status}),
-	'a member hears that it was removed');
+StoreCluster::has_problem($gone, 'removed', 'a member hears that it was removed');
 $_->stop('fast') for $cluster->nodes;
 $gone->restart;
-ok($gone->poll_query_until('postgres',
-		q{SELECT state = 'detached' AND problem ~ 'removed' FROM store.status}),
+StoreCluster::has_problem($gone, 'removed',
 	'and knows it at its next start, with nobody there to ask');
 ($state) = StoreCluster::sqlstate($gone,
 	'SELECT store.put(' . StoreCluster::configmap('x', 1) . ');');

@@ -266,9 +266,8 @@ SQL
 	damage($leader, '- 1');
 	$cluster->set_election_timeout('1s');
 	is_same_state('after joining', $leader, $four);
-	like($cluster->status($four, 'problem'),
-		qr/"one_resources" of table "store.resources" is out of service/,
-		'the index on resources gave way');
+	StoreCluster::has_problem($four, 'index_stopped', 'the index on resources gave way',
+		objects => qr/\bone_resources$/);
 	$four->safe_psql('postgres', "DROP INDEX store.one_$_")
 	  for qw(resources raft_copied_resources raft_copied_events), map { "events_$_" } 0 .. 7;
 	push @{ $cluster->{nodes} }, $four;

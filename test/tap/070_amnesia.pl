@@ -36,7 +36,7 @@ write_some($cluster->wait_for_leader);
 		$victim,
 		sub { rename $saved, $_[0] or die "rename: $!"; },
 		sub {
-			is_detached($victim, qr/copied or restored/, 'old folder');
+			is_detached($victim, 'data_directory_copied', 'old folder');
 			is_out_of_service($victim, 'old folder');
 			no_leader_without($leader, $other, 'old folder');
 		});
@@ -57,7 +57,7 @@ write_some($cluster->wait_for_leader);
 		$victim,
 		sub { copy_folder($backup, $_[0]); },
 		sub {
-			is_detached($victim, qr/copied or restored/, 'base backup');
+			is_detached($victim, 'data_directory_copied', 'base backup');
 			no_leader_without($leader, $other, 'base backup');
 		});
 	all_is_there('base backup');
@@ -77,7 +77,7 @@ write_some($cluster->wait_for_leader);
 	write_some($leader);
 	StoreCluster::wait_for_standby($victim, $standby);
 	$standby->promote;
-	is_detached($standby, qr/timeline/, 'promoted standby');
+	is_detached($standby, 'server_changed', 'promoted standby', message => qr/timeline/);
 	is_out_of_service($standby, 'promoted standby');
 	goes_on($victim, 'promoted standby');
 	write_some($leader);
@@ -102,7 +102,7 @@ write_some($cluster->wait_for_leader);
 			system_or_bail('cp', "$folder.real/postgresql.conf", $folder);
 		},
 		sub {
-			is_detached($victim, qr/timeline/, 'rewound');
+			is_detached($victim, 'server_changed', 'rewound', message => qr/timeline/);
 			is_out_of_service($victim, 'rewound');
 			no_leader_without($leader, $other, 'rewound');
 		});
@@ -134,7 +134,7 @@ write_some($cluster->wait_for_leader);
 		'port = ' . $restored->port . "\nrecovery_target_name = 'here'\n"
 		  . "recovery_target_action = promote\narchive_mode = off\n");
 	$restored->start;
-	is_detached($restored, qr/timeline/, 'point in time');
+	is_detached($restored, 'server_changed', 'point in time', message => qr/timeline/);
 	in_place_of($victim, $restored,
 		sub { no_leader_without($leader, $other, 'point in time'); });
 	all_is_there('point in time');
@@ -154,7 +154,7 @@ write_some($cluster->wait_for_leader);
 	$victim->safe_psql('template1', 'CREATE DATABASE clone TEMPLATE postgres');
 	write_some($leader);
 	$take->('clone');
-	is_detached($victim, qr/a copy with OID/, 'template clone');
+	is_detached($victim, 'server_changed', 'template clone', message => qr/OID/);
 	no_leader_without($leader, $other, 'template clone');
 	$take->('postgres');
 	all_is_there('template clone');
@@ -171,7 +171,7 @@ write_some($cluster->wait_for_leader);
 	rename $folder, "$folder.old" or die "rename: $!";
 	copy_folder("$folder.old", $folder);
 	$victim->start;
-	is_detached($victim, qr/copied or restored/, 'moved folder');
+	is_detached($victim, 'data_directory_copied', 'moved folder');
 	like(($victim->psql('postgres', 'SELECT store.keep_identity()'))[2],
 		qr/WARNING:.*identity/, 'moved folder: an operator says that it is the member');
 	write_some($leader);

@@ -81,14 +81,14 @@ write_some($cluster->wait_for_leader);
 	$cluster->wait_all_writable;
 	go_back_in_place($saved, $victim);
 	$victim->start;
-	is_detached($victim, qr/shut out.*another node was started with its identity/, $name);
+	is_detached($victim, 'fenced', $name, message => qr/another node/);
 	is_out_of_service($victim, $name);
 	no_leader_without($leader, $other, $name);
 
 	# So does what it knows itself, when nobody is there to tell it.
 	$_->stop for $leader, $other;
 	$victim->restart;
-	is_detached($victim, qr/shut out/, "$name, started again");
+	is_detached($victim, 'fenced', "$name, started again");
 	$_->start for $leader, $other;
 	like(
 		(StoreCluster::sqlstate($victim, 'SELECT store.keep_identity()'))[1],
@@ -112,7 +112,7 @@ write_some($cluster->wait_for_leader);
 	$cluster->wait_all_writable;
 	go_back_in_place($victim->backup_dir . '/earlier', $victim);
 	$victim->start;
-	is_detached($victim, qr/shut out.*lost data/, $name);
+	is_detached($victim, 'fenced', $name, message => qr/lost data/);
 	no_leader_without($leader, $other, $name);
 	put_back($victim);
 	all_is_there($name);
@@ -140,7 +140,7 @@ write_some($cluster->wait_for_leader);
 	eval { $session->quit };
 	go_back_in_place($victim->backup_dir . '/moment', $victim);
 	$victim->start;
-	is_detached($victim, qr/shut out.*lost data/, $name);
+	is_detached($victim, 'fenced', $name, message => qr/lost data/);
 	ok( $leader->log_contains(
 			'member "' . $victim->name . '" was fenced because it has lost'),
 		"$name: the leader tells in its log");

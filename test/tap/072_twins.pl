@@ -76,8 +76,7 @@ sub await_clone
 {
 	my ($twin, $name) = @_;
 
-	ok($twin->poll_query_until('postgres', q{SELECT problem ~ 'it is a clone' FROM store.status}),
-		"$name: the copy finds the original and detaches");
+	StoreCluster::has_problem($twin, 'clone', "$name: the copy finds the original and detaches");
 	return;
 }
 
@@ -90,7 +89,7 @@ sub await_clone
 	my $twin = start_twin($victim, 'older');
 
 	write_past($victim);
-	is_detached($twin, qr/copied or restored/, 'older twin');
+	is_detached($twin, 'data_directory_copied', 'older twin');
 	goes_on($victim, 'older twin');
 
 	$twin->safe_psql('postgres', 'SELECT store.keep_identity()');
@@ -109,7 +108,7 @@ sub await_clone
 	$cluster->set_election_timeout('10s');
 	($victim) = cast();
 	$twin = start_twin($victim, 'twin');
-	is_detached($twin, qr/copied or restored/, 'twin');
+	is_detached($twin, 'data_directory_copied', 'twin');
 	goes_on($victim, 'twin');
 
 	$twin->safe_psql('postgres', 'SELECT store.keep_identity()');

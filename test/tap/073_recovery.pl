@@ -34,7 +34,7 @@ sub detached
 	my ($node, $database) = @_;
 
 	return $node->poll_query_until($database // 'postgres',
-		q{SELECT state = 'detached' AND problem ~ 'detached' FROM store.status});
+		q{SELECT state = 'detached' FROM store.member_state()});
 }
 
 #
@@ -136,9 +136,8 @@ $cluster->restart_killed($one);
 $cluster->restart_killed($two);
 for my $node ($one, $two)
 {
-	ok( $node->poll_query_until('postgres',
-			"SELECT problem ~ 'replaced by the recovered cluster $new_id' FROM store.status"),
-		$node->name . ' comes back, and is retired');
+	StoreCluster::has_problem($node, 'cluster_replaced',
+		$node->name . ' comes back, and is retired', objects => $new_id);
 	is($cluster->status($node, 'cluster_id'), $old_id, 'with the data of the old cluster');
 }
 is($three->safe_psql('postgres', 'SELECT string_agg(name, $$ $$) FROM store.members'),

@@ -34,17 +34,6 @@ sub names
 		q{SELECT string_agg(name, ' ' ORDER BY resource_version) FROM store.resources});
 }
 
-sub is_detached
-{
-	my ($node, $pattern, $name) = @_;
-
-	local $Test::Builder::Level = $Test::Builder::Level + 1;
-	ok($node->poll_query_until('postgres',
-			"SELECT state = 'detached' AND problem ~ '$pattern' FROM store.status"), $name)
-	  or diag($node->safe_psql('postgres', 'SELECT state, problem FROM store.status'));
-	return;
-}
-
 # Change the files of a table, or of its index, while the server is stopped.
 sub change_file
 {
@@ -114,7 +103,8 @@ for my $case (
 		$highest = $version;
 	}
 	$damage->($node);
-	is_detached($node, 'damaged|differs', "$what: detaches the node");
+	StoreCluster::has_problem($node, qr/^(?:log_damaged|state_diverged)$/,
+		"$what: detaches the node");
 	my ($ret, $base, $said) = $node->psql('postgres', 'SELECT store.restore_as_new_cluster()');
 	is($ret, 0, "$what: it can go on") or diag($said);
 	like($said, qr/WARNING:  could not recover all data.*DETAIL:  The data was recovered/s,
@@ -162,9 +152,9 @@ for my $case (
 		map { "SELECT 'store.raft_log_$_' WHERE EXISTS (SELECT FROM store.raft_log_$_)" } 0 .. 3);
 	$damage->($segment);
 	$locker->{run}->kill_kill;
-	is_detached($node, 'its Raft log is damaged', "$what: detaches the node while it runs");
+	StoreCluster::has_problem($node, 'log_damaged', "$what: detaches the node while it runs");
 	$node->restart;
-	is_detached($node, 'its Raft log is damaged', "$what: for good");
+	StoreCluster::has_problem($node, 'log_damaged', "$what: for good");
 	is( $node->safe_psql('postgres', "SET store.read_consistency = local;
 			SELECT store.get('ConfigMap', '$names[0]', 'default') IS NOT NULL"),
 		't', "$what: it can still be read");
@@ -206,7 +196,7 @@ $leader = $cluster->wait_for_leader;
 ($other) = $cluster->others($leader);
 $leader->safe_psql('postgres', "$INSIST TRUNCATE $LOG");
 $away->start;
-is_detached($leader, 'its Raft log is damaged', 'a leader without its log steps down');
+StoreCluster::has_problem($leader, 'log_damaged', 'a leader without its log steps down');
 $cluster->set_election_timeout('1s');
 $other->poll_query_until('postgres', 'SELECT store.barrier() > 0');
 is((StoreCluster::sqlstate($leader, 'SELECT store.keep_identity()'))[0],
@@ -225,7 +215,7 @@ $leader->safe_psql('postgres', "$INSIST TRUNCATE $LOG");
 $away->safe_psql('postgres', "$INSIST DELETE FROM store.raft_log_0 WHERE index % 2 = 0");
 change_file($other, 'store.raft_log_0', overwrite('x'));
 $_->restart for $leader, $away;
-is_detached($_, 'its Raft log is damaged', $_->name . ' has no log') for $cluster->nodes;
+StoreCluster::has_problem($_, 'log_damaged', $_->name . ' has no log') for $cluster->nodes;
 
 my %applied = map { $_ => $cluster->status($_, 'applied_index') } $cluster->nodes;
 my ($chosen) = sort { $applied{$b} <=> $applied{$a} } $cluster->nodes;

@@ -125,12 +125,12 @@ ok( $one->poll_query_until('postgres', q{
 	'they are who they should be, and encrypted');
 
 # What the role may do: nothing else.
-my ($ret, $out, $err) = $one->psql('postgres',
+my ($refusal) = StoreCluster::sqlstate($one,
 	'SET ROLE store_peer; SELECT count(*) FROM store.resources');
-like($err, qr/permission denied/, 'the role cannot read');
-($ret, $out, $err) = $one->psql('postgres',
+is($refusal, '42501', 'the role cannot read');
+($refusal) = StoreCluster::sqlstate($one,
 	'SET ROLE store_peer; SELECT store.put(' . StoreCluster::configmap('b', 1) . ')');
-like($err, qr/permission denied/, 'nor write');
+is($refusal, '42501', 'nor write');
 is( $one->safe_psql('postgres', q{
 		SELECT count(*) FROM pg_proc p
 		WHERE pronamespace IN ('store'::regnamespace, 'store_internal'::regnamespace)

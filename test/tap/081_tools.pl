@@ -35,7 +35,7 @@ sub detached
 	my ($node) = @_;
 
 	return $node->poll_query_until('postgres',
-		q{SELECT state = 'detached' AND problem ~ 'detached' FROM store.status});
+		q{SELECT state = 'detached' FROM store.member_state()});
 }
 
 # With STORE_UPGRADE_FROM, the bin folder's parent of an installation of another
@@ -115,8 +115,7 @@ unlink $node->data_dir . '/postgresql.conf';
 $node->append_conf('postgresql.conf', $conf);
 $node->start;
 ok(detached($node), 'a rewound member is detached');
-like($node->safe_psql('postgres', 'SELECT problem FROM store.status'),
-	qr/timeline/, 'and says why');
+StoreCluster::has_problem($node, 'server_changed', 'and says why', message => qr/timeline/);
 is( ($node->psql('postgres', 'SELECT store.keep_identity()'))[0],
 	0, 'an operator who knows that it is the newest goes on with it');
 ok($node->poll_query_until('postgres', 'SELECT store.barrier() > 0'), 'it is a store again');
@@ -147,8 +146,7 @@ command_ok(
 	'pg_upgrade');
 $new->start;
 ok(detached($new), 'an upgraded member is detached');
-like($new->safe_psql('postgres', 'SELECT problem FROM store.status'),
-	qr/system identifier/, 'and says why');
+StoreCluster::has_problem($new, 'server_changed', 'and says why', message => qr/system identifier/);
 is( ($new->psql('postgres', 'SELECT store.keep_identity()'))[0],
 	0, 'an operator who has upgraded it goes on with it');
 ok($new->poll_query_until('postgres', 'SELECT store.barrier() > 0'), 'it is a store again');

@@ -128,8 +128,8 @@ for my $node ($cluster->nodes)
 	my @indexes = map { $_->[1] =~ /(by_\w+)/ } @FAILING;
 	my $name = $node->name;
 
-	like($cluster->status($node, 'problem'), qr/index "$_" .* is out of service/,
-		"$name names $_") for @indexes;
+	StoreCluster::has_problem($node, 'index_stopped', "$name names $_", objects => qr/\b$_$/)
+	  for @indexes;
 	$node->safe_psql('postgres', 'DROP INDEX ' . join(', ', map { "store.$_" } @indexes));
 	ok($node->poll_query_until('postgres', 'SELECT status FROM store.health()', 'OK'),
 		"$name is well without them");

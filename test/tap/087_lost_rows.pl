@@ -43,19 +43,22 @@ my ($other) = $cluster->others($member);
 put($member, 'kept');
 $member->safe_psql('postgres', "$INSIST ALTER TABLE store.resources SET UNLOGGED");
 is(put($other, 'new'), 'Created', 'the others go on');
-comes_to($member, q{problem ~ 'store.resources" is unlogged'}, 'the table is named');
+StoreCluster::has_problem($member, 'schema_mismatch', 'the table is named',
+	message => qr/"store.resources".*unlogged/);
 $cluster->kill9($member);
 is(put($other, 'newer'), 'Created', 'also when the member has crashed');
 $cluster->restart_killed($member);
-comes_to($member, q{problem ~ 'store.resources" is unlogged'}, 'it is named after the crash');
+StoreCluster::has_problem($member, 'schema_mismatch', 'it is named after the crash',
+	message => qr/"store.resources".*unlogged/);
 is($member->safe_psql('postgres', 'SELECT count(*) FROM store.resources'), '0', 'and empty');
 $member->safe_psql('postgres', "$INSIST ALTER TABLE store.resources SET LOGGED");
-comes_to($member, q{problem ~ 'this node is detached.*store.resources" has lost its rows'},
+StoreCluster::has_problem($member, 'state_diverged',
 	'a logged table without its rows detaches the member');
+StoreCluster::has_problem($member, 'rows_lost', 'and is named', message => qr/"store.resources"/);
 like((StoreCluster::sqlstate($member, q{SELECT store.get('ConfigMap', 'kept', 'default')}))[0],
 	qr/^RS503$/, 'it does not say that there is nothing');
 $member->restart;
-comes_to($member, q{problem ~ 'this node is detached'}, 'nor after a restart');
+StoreCluster::has_problem($member, 'state_diverged', 'nor after a restart');
 is(put($other, 'newest'), 'Created', 'the others still go on');
 $cluster->has_no_crashes('no process ended by a signal');
 $_->stop for $cluster->nodes;
@@ -64,9 +67,9 @@ $_->stop for $cluster->nodes;
 # Emptied by hand, in a store of one.
 #
 my %LOST = (
-	'store.resources' => 'store.resources" has lost its rows',
-	'store.events' => 'store.events" has lost its rows',
-	'store.raft_applied_0, store.raft_applied_1' => 'applied index is missing');
+	'store.resources' => 'store.resources"',
+	'store.events' => 'store.events"',
+	'store.raft_applied_0, store.raft_applied_1' => 'applied index');
 
 for my $tables (sort keys %LOST)
 {
@@ -78,7 +81,8 @@ for my $tables (sort keys %LOST)
 	my $left = $node->safe_psql('postgres',
 		"$INSIST TRUNCATE $tables; SELECT string_agg(name, ' ') FROM store.resources");
 	$node->restart;
-	comes_to($node, "problem ~ 'this node is detached.*$LOST{$tables}'", "$tables: missed");
+	StoreCluster::has_problem($node, 'state_diverged', "$tables: detached");
+	StoreCluster::has_problem($node, 'rows_lost', "$tables: missed", message => qr/$LOST{$tables}/);
 
 	# It is for an operator to say that this is the state.
 	$node->safe_psql('postgres', 'SELECT store.restore_as_new_cluster()');

@@ -109,12 +109,11 @@ sub reindex
 sub is_named
 {
 	my ($node) = @_;
-	my $problem = $cluster->status($node, 'problem');
 
-	like($problem, qr/"by_$_" of table "store.resources" is out of service.*?: /,
-		$node->name . ": $_ is named")
-	  for @NAMES, 'kind';
-	like($problem, qr/Note cast: invalid input syntax/, $node->name . ': and why');
+	StoreCluster::has_problem($node, 'index_stopped', $node->name . ": $_ is named",
+		objects => qr/\bby_$_$/, message => qr/"store.resources".*: /) for @NAMES, 'kind';
+	StoreCluster::has_problem($node, 'index_stopped', $node->name . ': and why',
+		message => qr/Note cast: invalid input syntax/);
 	return;
 }
 
@@ -142,9 +141,8 @@ for my $node ($cluster->nodes)
 }
 put_objects();
 is_named($_) for $cluster->nodes;
-like($cluster->status($_, 'problem'),
-	qr/"by_term_\d" of table "store.raft_log_\d" is out of service: this table does not/,
-	$_->name . ': the log has no indexes but its own') for $cluster->nodes;
+StoreCluster::has_problem($_, 'index_stopped', $_->name . ': the log has no indexes but its own',
+	objects => qr/\bby_term_\d$/) for $cluster->nodes;
 
 for my $writer (@writers)
 {
@@ -207,8 +205,7 @@ $reader->quit;
 # They are still out of service after a restart, and the reason is in the old log.
 $first->restart;
 $cluster->wait_all_writable;
-like($cluster->status($first, 'problem'),
-	qr/index "by_cast" of table "store.resources" is out of service until REINDEX INDEX(;|$)/,
-	'a restart does not forget');
+StoreCluster::has_problem($first, 'index_stopped', 'a restart does not forget',
+	objects => qr/\bby_cast$/);
 
 done_testing();

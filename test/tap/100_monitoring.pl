@@ -102,7 +102,7 @@ is(value($leader, 'SELECT elections FROM store.stat_raft'),
 
 # No majority
 $cluster->kill9($one);
-becomes($leader, qr/^CRITICAL: .*no leader is known/, 'no majority, no leader');
+StoreCluster::has_problem($leader, 'no_leader', 'no majority, no leader', health => 'CRITICAL');
 my ($state) =
   StoreCluster::sqlstate($leader,
 	"SET store.request_timeout = '200ms'; SELECT store.put("

@@ -59,17 +59,16 @@ ok( StoreCluster::poll(
 
 # The one worker that there is room for has found its leader, and has no complaints.
 $two->poll_query_until('postgres', q{SELECT leader <> '' FROM store.status}) or die 'no leader';
-like($two->safe_psql('postgres', 'SELECT status, message FROM store.health()'),
-	qr/^WARNING\|.*max_worker_processes/, 'and the node is not well');
+StoreCluster::has_problem($two, 'no_worker_slot', 'and the node is not well', health => 'WARNING');
 
 # The launcher repeats its report, so one sample can miss that the raft worker erases it.
 my @reports;
 for my $round (1 .. 20)
 {
 	$put->($one, "short-$round");
-	push @reports, $two->safe_psql('postgres', 'SELECT problem FROM store.status');
+	push @reports, $two->safe_psql('postgres', 'SELECT code FROM store.problems');
 }
-is(scalar(grep { /max_worker_processes/ } @reports), 20, 'the problem stays while it replicates');
+is(scalar(grep { /no_worker_slot/ } @reports), 20, 'the problem stays while it replicates');
 $two->append_conf('postgresql.conf', "max_worker_processes = 6\n");
 $two->restart;
 $cluster->wait_all_writable;
@@ -112,8 +111,9 @@ is( $standby->safe_psql('postgres',
 my ($state) =
   StoreCluster::sqlstate($standby, 'SELECT store.put(' . StoreCluster::configmap('a', 1) . ')');
 is($state, '55000', 'and no writes');
-is($standby->safe_psql('postgres', 'SELECT * FROM store.health()'),
-	'OK|a standby, which takes no part in the cluster', 'it knows what it is');
+is($standby->safe_psql('postgres',
+		'SELECT status, state FROM store.health(), store.member_state()'),
+	'OK|standby', 'it knows what it is');
 is($one->safe_psql('postgres', 'SELECT count(*) FROM store.members'), '2', 'it is no member');
 $standby->stop;
 

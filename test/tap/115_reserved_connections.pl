@@ -88,9 +88,7 @@ for my $session (map { @$_ } values %sessions)
 }
 $nodes[0]->safe_psql('postgres', 'ALTER SYSTEM SET max_connections = 12');
 $nodes[0]->restart;
-StoreCluster::poll('a warning', sub {
-	return $nodes[0]->safe_psql('postgres', 'SELECT message FROM store.health()') =~
-		/^max_connections is 12, of which 9 are reserved/;
-});
-pass('store.health() tells when too few are left');
+StoreCluster::has_problem($nodes[0], 'few_connections', 'health tells when too few are left',
+	message => qr/\b12\b.*\b9\b/);
+
 done_testing();

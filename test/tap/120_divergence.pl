@@ -44,17 +44,6 @@ sub spoil
 	return;
 }
 
-sub health_is
-{
-	my ($node, $status, $pattern, $name) = @_;
-
-	local $Test::Builder::Level = $Test::Builder::Level + 1;
-	ok( $node->poll_query_until('postgres',
-			"SELECT status = '$status' AND message ~ '$pattern' FROM store.health()"),
-		"$name: $status") or diag($node->safe_psql('postgres', 'SELECT * FROM store.health()'));
-	return;
-}
-
 # What store.verify() has against whom, asked at a node.
 sub verdicts_are
 {
@@ -113,7 +102,7 @@ my $leader = $cluster->wait_for_leader;
 my ($damaged, $well) = $cluster->others($leader);
 my $name = $damaged->name;
 
-health_is($_, 'OK', '', 'all agree: ' . $_->name) for $cluster->nodes;
+StoreCluster::becomes_healthy($_, 'all agree: ' . $_->name) for $cluster->nodes;
 verdicts_are($_, '', 'a cluster that is well, asked at ' . $_->name) for $cluster->nodes;
 {
 	my $writer = $cluster->start_writer($leader, 'load');
@@ -129,7 +118,7 @@ spoil($damaged, 'a');
 verdicts_are($_, "$name: its resources do not match its applied log entries",
 	'damage that nobody has met yet, asked at ' . $_->name)
   for $leader, $damaged;
-health_is($damaged, 'OK', '', 'nobody has met it');
+StoreCluster::becomes_healthy($damaged, 'nobody has met it');
 damage($well, q{UPDATE store.events_0 SET reason = 'spoilt' WHERE name = 'c'});
 verdicts_are(
 	$leader,
@@ -140,7 +129,7 @@ damage($well, q{UPDATE store.events_0 SET reason = 'operator' WHERE name = 'c'})
 
 put($leader, 'a', 'second');
 
-health_is($damaged, 'CRITICAL', 'its state differs', 'the damaged member');
+StoreCluster::has_problem($damaged, 'state_diverged', 'the damaged member', health => 'CRITICAL');
 is($cluster->status($damaged, 'state'), 'detached', 'it is detached');
 serves_nothing($damaged, 'the damaged member');
 verdicts_are(
@@ -153,25 +142,26 @@ verdicts_are(
 my $overdue = $damaged->safe_psql('postgres',
 	q{SELECT now() + 3 * current_setting('store.election_timeout')::interval FROM store.health()});
 ok( $damaged->poll_query_until('postgres',
-		"SELECT now() > '$overdue' AND message !~ 'no progress' FROM store.health()"),
+		"SELECT now() > '$overdue' AND 'raft_stalled' NOT IN (SELECT code FROM store.problems)"),
 	'its idle raft worker is not reported as hung');
 like($damaged->safe_psql('postgres', 'SELECT member, agrees, problem FROM store.verify()'),
 	qr/^$name\|f\|its resources do not match its [^;]*; this node is detached: [^;]*$/,
 	'it knows that its tables were damaged');
 like(slurp_file($damaged->logfile), qr/WARNING:  this node stops serving: its state differs/,
 	'it says so in the log');
-health_is($_, 'WARNING', qq{"$name" differs from that of a majority}, $_->name) for $leader, $well;
+StoreCluster::has_problem($_, 'member_diverged', $_->name . ' warns', members => $name,
+	health => 'WARNING') for $leader, $well;
 put($_, 'while', $_->name) for $leader, $well;
 pass('the others go on');
 
 $damaged->restart;
 serves_nothing($damaged, 'after a restart');
-health_is($damaged, 'CRITICAL', 'its state differs', 'after a restart');
+StoreCluster::has_problem($damaged, 'state_diverged', 'after a restart', health => 'CRITICAL');
 
 rejoin($damaged, $leader);
 $cluster->is_same_everywhere('who joins anew has what the others have');
 verdicts_are($damaged, '', 'who joins anew is well');
-health_is($_, 'OK', '', 'after that: ' . $_->name) for $cluster->nodes;
+StoreCluster::becomes_healthy($_, 'after that: ' . $_->name) for $cluster->nodes;
 
 # ----------------------------------------------------------------------------
 # A leader whose library applies another rule
@@ -193,7 +183,7 @@ health_is($_, 'OK', '', 'after that: ' . $_->name) for $cluster->nodes;
 
 	$well->safe_psql('postgres', "SELECT store.put($held)");
 	$well->safe_psql('postgres', q{SELECT store.delete('ConfigMap', 'held', 'default')});
-	health_is($leader, 'CRITICAL', 'its state differs', 'the odd leader');
+	StoreCluster::has_problem($leader, 'state_diverged', 'the odd leader', health => 'CRITICAL');
 	serves_nothing($leader, 'the odd leader');
 	put($_, 'after', $_->name) for $damaged, $well;
 	isnt($cluster->status($well, 'leader'), $leader->name, 'somebody else leads');
@@ -208,8 +198,8 @@ health_is($_, 'OK', '', 'after that: ' . $_->name) for $cluster->nodes;
 
 spoil($well, 'b');
 put($damaged, 'b', 'second');
-health_is($_, 'CRITICAL', 'no majority agrees', 'of two that differ: ' . $_->name)
-  for $damaged, $well;
+StoreCluster::has_problem($_, 'divergence_undecided', 'of two that differ: ' . $_->name,
+	health => 'CRITICAL') for $damaged, $well;
 put($_, 'still', $_->name) for $damaged, $well;
 pass('both go on');
 

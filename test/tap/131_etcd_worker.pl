@@ -94,9 +94,8 @@ put($one, 'a', 'second');
 isnt(program($one), $program, 'a program that crashed is started again');
 is($session->query_safe('SELECT pg_backend_pid()'), $pid, 'and no session has ended');
 $session->quit;
-ok( $one->poll_query_until('postgres', q{SELECT status = 'WARNING' AND message ~
-		'^store-etcd, .* exited and is restarting: .*signal 9' FROM store.health()}),
-	'which the health of the node tells');
+StoreCluster::has_problem($one, 'etcd_restarted', 'which the health of the node tells',
+	health => 'WARNING', message => qr/signal 9/);
 ok(StoreCluster::poll('the new program to report', sub {
 	return $one->safe_psql('postgres',
 		'SELECT programs = 1 AND requests > 0 FROM store.stat_etcd') eq 't'; }),

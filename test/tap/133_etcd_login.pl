@@ -212,8 +212,8 @@ refusal($plain, '/app/a', '-H', "Authorization: $token") for 1 .. 3;
 my @warnings = slurp_file($plain->logfile) =~
   /WARNING: +(etcd clients cannot use role "app": .*)/g;
 is(scalar @warnings, 1, 'which the log says once');
-like($plain->safe_psql('postgres', 'SELECT status, message FROM store.health()'),
-	qr/^WARNING\|.*\Q$warnings[0]\E/, 'and the health of the node');
+StoreCluster::has_problem($plain, 'etcd_role_refused', 'and the health of the node',
+	health => 'WARNING', message => qr/\Q$warnings[0]/);
 $plain->safe_psql('postgres', 'ALTER ROLE app LOGIN');
 
 # Certificates.

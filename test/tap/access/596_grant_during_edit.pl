@@ -12,7 +12,7 @@ my $n_edits = 0;
 
 sub sql { my ($query) = @_; return $node->safe_psql('postgres', $query) }
 
-sub error_of { my ($query) = @_; return ($node->psql('postgres', $query))[2] }
+sub error_of { my ($query) = @_; return (StoreCluster::sqlstate($node, $query))[1] }
 
 sub begin_edit
 {
@@ -115,7 +115,7 @@ stay_open('elsewhere', "DO 'BEGIN PERFORM currval($oid); EXCEPTION WHEN others T
 my $before = open_transactions();
 like(error_of(qq{SET statement_timeout = '${PostgreSQL::Test::Utils::timeout_default}s';
 	SET lock_timeout = 200; SELECT store.revoke_read('viewer')}),
-	qr/lock \s timeout/x, 'a revocation observes lock_timeout');
+	qr/55P03/x, 'a revocation observes lock_timeout');
 like(error_of(q{GRANT EXECUTE ON FUNCTION store_internal.end_blocker TO viewer;
 	GRANT USAGE ON SCHEMA store_internal TO viewer; SET ROLE viewer;
 	SELECT store_internal.end_blocker(pid) FROM pg_locks WHERE relation = 'audit'::regclass}),

@@ -116,7 +116,7 @@ sql($node, 'DROP POLICY validated ON store.resources');
 is(imports_uid('original', 'steward'), 't', 'an administrator restores a uid');
 is(imports_uid('copy', 'steward'), 'f', 'a copy does not take the uid of its original');
 
-refused('undelete does not replace an object', qr/\A\w{5}:.*already\ exists/x,
+refused('undelete does not replace an object', qr/\A23505/x,
 	'SELECT store_internal.undelete(' . exported('original', 2) . ')', 'steward');
 sql($node, 'GRANT EXECUTE ON FUNCTION store_internal.undelete TO writer');
 refused('undelete needs an administrator', qr/\A42501:\ permission\ denied\ to\ call/x,

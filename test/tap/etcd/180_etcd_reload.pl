@@ -55,14 +55,6 @@ sub served_name
 	return $trace =~ /subject: CN ?= ?(\w+)/ ? $1 : '';
 }
 
-sub health_matches
-{
-	my ($pattern) = @_;
-
-	return $node->poll_query_until('postgres',
-		"SELECT status || ' ' || message ~ '$pattern' FROM store.health()");
-}
-
 # Write ISSUER.crl, which revokes these certificates.
 sub revoke
 {
@@ -108,7 +100,8 @@ ok(StoreCluster::poll('the new certificate', sub { served_name() eq 'renewed' })
 
 reload("ssl_key_file = '" . path('app.key') . "'");
 is(served_name(), 'renewed', 'a mismatched key keeps the old pair');
-ok(health_matches('^WARNING .*could not load .*app.key'), 'store.health() names the file');
+StoreCluster::has_problem($node, 'etcd_reload_failed', 'store.health() names the file',
+	health => 'WARNING', message => qr/app\.key/);
 
 $cluster->certify('locked');
 system_or_bail(qw(openssl pkey -aes256 -passout pass:sesame -in),
@@ -120,7 +113,9 @@ reload(
 is(served_name(), 'renewed', 'an encrypted key without a passphrase keeps the old pair');
 reload("ssl_passphrase_command = 'cat " . path('passphrase') . "'");
 is(served_name(), 'locked', 'ssl_passphrase_command unlocks it');
-ok(health_matches('^(?!.*store-etcd)'), 'a successful reload clears the warning');
+ok( $node->poll_query_until('postgres',
+		q{SELECT count(*) = 0 FROM store.problems WHERE code ^@ 'etcd_'}),
+	'a successful reload clears the warning');
 unlike(slurp_file($node->logfile), qr/sesame/, 'the passphrase is not logged');
 
 is(put(curl => [qw(--tls-max 1.2)]), 'ok', 'TLS 1.2 is accepted by default');
@@ -140,7 +135,8 @@ for my $address ('127.0.0.1:' . $occupied->sockport, 'http://', '127.0.0.1:70000
 	reload("store.etcd_listen = '$address'");
 	is(put(), 'ok', "the unusable address '$address' keeps the old listeners");
 }
-ok(health_matches('^WARNING .*could not listen'), 'store.health() reports it');
+StoreCluster::has_problem($node, 'etcd_reload_failed', 'store.health() reports it',
+	health => 'WARNING', message => qr/listen/);
 
 my $plain_watch = watch(url => $plain);
 reload("store.etcd_listen = '$url'");

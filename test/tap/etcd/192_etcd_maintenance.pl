@@ -84,8 +84,8 @@ is_deeply(
 	'an alarm is raised');
 check_no_space('raised alarm');
 is(outcome($leader, 'kv/put', $key), $no_space, 'it applies to all members');
-ok($follower->poll_query_until('postgres', "SELECT h::text ~ 'NOSPACE' FROM store.health() AS h"),
-	'store.health() reports it');
+StoreCluster::has_problem($follower, 'etcd_alarm', 'store.health() reports it',
+	objects => 'NOSPACE');
 is(set_alarm('DEACTIVATE', 'NOSPACE', as => 'tenant')->{code}, 7, 'a tenant cannot disarm it');
 like($cluster->etcdctl($third, [qw(alarm disarm)]), qr/memberID:1 alarm:NOSPACE/, 'etcdctl can');
 fill();

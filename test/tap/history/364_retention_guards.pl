@@ -61,10 +61,10 @@ is(versions('Other', 'event_history'), '', 'other kinds are compacted');
 is(versions('Noisy', 'event_history'), '5', 'a kind over its size limit loses its oldest events');
 
 is(watch('quiet', $watched), 0, 'a watch that has missed nothing resumes');
-like(watch($_, $watched), qr/compacted/x, "a watch of a $_ key is canceled")
+like(watch($_, $watched), qr/\ARS410/x, "a watch of a $_ key is canceled")
   for qw(changed deleted);
 sql($node, q{SELECT store.import('{"key": "aw==", "value": "dg=="}')});
-like(watch('quiet', 1_000_000), qr/compacted/x, 'a watch from before an import is canceled');
+like(watch('quiet', 1_000_000), qr/\ARS410/x, 'a watch from before an import is canceled');
 
 sql($node, q{SELECT put('k', 'canary'::text), put('k', 'replaced'::text)});
 my $compacted = sql($node, 'SELECT max(mod_revision) FROM store.keys');

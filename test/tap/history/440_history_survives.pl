@@ -128,7 +128,7 @@ recovery_target_action = promote
 CONF
 $rewound->set_recovery_mode;
 $rewound->start;
-await($rewound, 'the promotion', q{SELECT problem ~ 'node is detached' FROM store.status});
+StoreCluster::has_problem($rewound, 'server_changed', 'the promoted copy is detached');
 found($rewound, 'restore_as_new_cluster()');
 is(sql($rewound, $ALL), $at_point, 'point-in-time recovery has the history up to its target');
 disconnect($rewound);

@@ -143,7 +143,7 @@ is(rows(q{origin ~ '^/t([1-8]?[0-9]|9[0-7])$'}), 2 * 97, '100 origins have their
 is(rows(q{origin ~ '^/t(9[89]|1..)$'}), 4, 'all others share one');
 gone("objects_at('$early', 'Map', '/t98')", 'what they have lost is refused');
 is(sql($node, "SELECT count(*) FROM store.objects_at('$early', 'Map', '/green')"), 1, 'only that');
-like(sql($node, $HEALTH), qr/retention\ is\ not\ met/x, 'health reports the shared limit');
+StoreCluster::has_problem($node, 'retention_unmet', 'health reports the shared limit');
 
 sql($node, q{SELECT store.retain('Map', '1 s', '20kB')});
 await($node, 'expiry', q{SELECT bytes = 0 FROM store.retention WHERE kind = 'Map'});

@@ -50,17 +50,8 @@ sub is_named
 {
 	my ($name, $holder, $write) = @_;
 
-	return write_until("health names $name", qq{status = 'WARNING' AND message SIMILAR TO
-		\$\$$holder has held back cleanup for % s and retains % of dead rows\$\$
-		FROM store.health()}, $write);
-}
-
-sub becomes_healthy
-{
-	my ($name) = @_;
-
-	return ok($node->poll_query_until('postgres', q{SELECT status = 'OK' FROM store.health()}),
-		$name);
+	return write_until("health names $name", qq{EXISTS (SELECT FROM store.problems
+		WHERE code = 'vacuum_blocked' AND message SIMILAR TO \$\$$holder %\$\$)}, $write);
 }
 
 sub begin
@@ -94,7 +85,7 @@ is_named('pg_dump', 'the transaction of process % \(role "postgres", application
 write_until('the log is compacted during pg_dump',
 	'first_index > ' . $cluster->status($node, 'last_index') . ' FROM store.status');
 ok($dump->finish, 'pg_dump finishes');
-becomes_healthy('the warning ends without another write');
+StoreCluster::becomes_healthy($node, 'the warning ends without another write');
 
 my ($report, $pid) = begin($node, 'postgres', 'SET ROLE analyst;' . join q{ },
 	map { "SELECT count(*) FROM store.$_;" }
@@ -102,7 +93,7 @@ my ($report, $pid) = begin($node, 'postgres', 'SET ROLE analyst;' . join q{ },
 is_named('a report whose locks do not stop writes', "% process $pid %", $PUT_RESOURCE);
 
 configure($node, "store.max_bloat = -1\nstore.max_apply_delay = 10ms");
-becomes_healthy('-1 lifts the limit');
+StoreCluster::becomes_healthy($node, '-1 lifts the limit');
 is($report->query_safe('SELECT 1'), 1, 'the report continues');
 
 my $locker = $node->background_psql('postgres');
@@ -144,7 +135,7 @@ $node->poll_query_until('postgres', 'SELECT xmin IS NOT NULL FROM pg_replication
 $standby->stop;
 is_named('a replication slot', 'replication slot "stale"');
 sql(q{SELECT pg_drop_replication_slot('stale')});
-becomes_healthy('dropping the slot ends the warning');
+StoreCluster::becomes_healthy($node, 'dropping the slot ends the warning');
 
 is($elsewhere->query_safe('SELECT 1'), 1, 'a reader in another database is left alone');
 $elsewhere->quit;

@@ -73,7 +73,8 @@ my $vacuum = start('postgres',
 	'SET vacuum_cost_delay = 100; SET vacuum_cost_limit = 1; VACUUM slow', 'VacuumDelay');
 my $old = start('postgres', $REPORT, 'ClientRead');
 
-write_until('a warning', sub { write_key(50); sql($node, $HEALTH) =~ /held\ back/x });
+write_until('a warning',
+	sub { write_key(50); sql($node, 'SELECT code FROM store.problems') =~ /vacuum_blocked/x });
 write_key(100) for 1 .. 12;
 write_key(0);
 

@@ -12,7 +12,7 @@ Amnesia - members that come back with an older or a second copy of their state
   start_cluster();
   my ($victim, $leader, $other) = cast();
   with_folder($victim, sub { copy_folder($saved, $_[0]); }, sub {
-      is_detached($victim, qr/copied/, 'old folder');
+      is_detached($victim, 'data_directory_copied', 'old folder');
       no_leader_without($leader, $other, 'old folder');
   });
   all_is_there('old folder');
@@ -113,13 +113,12 @@ sub write_past
 
 sub is_detached
 {
-	my ($node, $pattern, $name) = @_;
+	my ($node, $code, $name, %expected) = @_;
 
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
-	ok( $node->poll_query_until('postgres',
-			q{SELECT state = 'detached' AND problem ~ 'detached' FROM store.status}),
+	StoreCluster::has_problem($node, $code, "$name: it says why", %expected);
+	ok($node->poll_query_until('postgres', 'SELECT state FROM store.status', 'detached'),
 		"$name: the node is detached");
-	like($cluster->status($node, 'problem'), $pattern, "$name: it says why");
 	return;
 }
 

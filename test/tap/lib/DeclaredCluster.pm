@@ -62,13 +62,4 @@ sub wipe
 	return;
 }
 
-# Wait until store.status.problem matches.
-sub await_problem
-{
-	my ($self, $node, $pattern) = @_;
-
-	return StoreCluster::poll("$pattern on " . $node->name,
-		sub { ($self->status($node, 'problem') // '') =~ $pattern });
-}
-
 1;

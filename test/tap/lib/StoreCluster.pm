@@ -499,6 +499,58 @@ sub is_verified
 
 =pod
 
+=item has_problem(node, code, test_name, %expected)
+
+One check: store.problems comes to have a row with this code.  C<members> and C<objects> are
+expected as names with spaces between them, and C<health> is the status of store.health().
+C<message> is for facts that only the text has.  Each is a string or a pattern, as is the code.
+
+=cut
+
+sub has_problem
+{
+	my ($node, $code, $name, %expected) = @_;
+	my $rows;
+	my $is_expected = sub {
+		my ($row) = @_;
+
+		return !grep {
+			ref $expected{$_} ? $row->{$_} !~ $expected{$_} : $row->{$_} ne $expected{$_}
+		} keys %expected;
+	};
+
+	$expected{code} = $code;
+	my $found = poll("problem $code on " . $node->name, sub {
+		(undef, $rows) = $node->psql('postgres', q{
+			SELECT json_build_object('code', code, 'message', p.message, 'health', h.status,
+				'members', array_to_string(members, ' '), 'objects', array_to_string(objects, ' '))
+			FROM store.problems AS p, store.health() AS h});
+		return grep { $is_expected->(decode_json($_)) } split /\n/, $rows;
+	});
+
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	return ok($found, $name) || diag($rows);
+}
+
+=pod
+
+=item becomes_healthy(node, test_name)
+
+One check: store.health() comes to say OK.
+
+=cut
+
+sub becomes_healthy
+{
+	my ($node, $name) = @_;
+
+	local $Test::Builder::Level = $Test::Builder::Level + 1;
+	return ok($node->poll_query_until('postgres', 'SELECT status FROM store.health()', 'OK'), $name)
+	  || diag($node->safe_psql('postgres', 'TABLE store.problems'));
+}
+
+=pod
+
 =item $cluster->has_no_crashes(test_name)
 
 One check: the servers' logs tell of no segmentation fault; nor, if the server was

@@ -37,8 +37,8 @@ for my $case (
 }
 
 $three->start;
-ok($cluster->await_problem($one, qr/is empty.*did not respond.*is empty/),
-	'a majority of empty nodes waits for the last one');
+StoreCluster::has_problem($one, 'join_waiting', 'a majority of empty nodes waits for the last one',
+	message => qr/is empty.*did not respond.*is empty/);
 is($cluster->status($one, 'state, cluster_id, (store.health()).status'),
 	'unjoined||CRITICAL', 'a waiting node belongs to no cluster');
 my %requests = (
@@ -53,10 +53,11 @@ is((StoreCluster::sqlstate($one, $requests{$_}))[0], 'RS503', "it refuses: $_")
 my ($first, @rest) = split /, /, $cluster->{list};
 $two->append_conf('postgresql.conf', "store.initial_cluster = '$first, $rest[1], $rest[0]'");
 $two->start;
-ok($cluster->await_problem($one, qr/initial_cluster differs on node "b"/),
-	'different lists prevent the founding');
+StoreCluster::has_problem($one, 'join_waiting', 'different lists prevent the founding',
+	message => qr/initial_cluster differs on node "b"/);
 $cluster->configure($two, "store.initial_cluster = '$cluster->{list}'", "store.node_name = 'x'");
-ok($cluster->await_problem($one, qr/listed as "b" .* is named "x"/), 'so does a wrong name');
+StoreCluster::has_problem($one, 'join_waiting', 'so does a wrong name',
+	message => qr/listed as "b" .* is named "x"/);
 
 my $pledge = q{SELECT store_internal.raft_pledge('a', gen_random_uuid(), gen_random_uuid(), '%s')};
 my $membership = $one->safe_psql('postgres', 'SELECT base_membership FROM store.raft_state');
@@ -80,8 +81,9 @@ like(members($one), qr/^[4-9] a voter, 2 b voter, 3 c voter$/, 'under a new id')
 
 my $twin = $cluster->add_server('twin', conf => "store.initial_cluster = '$rest[1]'\n"
 	  . "store.node_name = 'b'\n");
-ok($cluster->await_problem($twin, qr/already has a member named "b" at another address/),
-	'a node with a duplicate name does not evict the member');
+StoreCluster::has_problem($twin, 'join_waiting',
+	'a node with a duplicate name does not evict the member',
+	message => qr/already has a member named "b" at another address/);
 $cluster->configure($twin, "store.node_name = 'd'");
 $cluster->wait_all_writable;
 like(members($twin), qr/2 b voter, 3 c voter, \d d voter$/, 'an unlisted node joins');
@@ -104,8 +106,9 @@ ok($three->poll_query_until('postgres', $connected, 'f'),
 	'a silent connection ends when the other node is no member any more');
 $cluster->wipe($two);
 $_->start for $one, $two;
-ok($cluster->await_problem($one, qr/is empty.*is empty.*knows no leader/),
-	'a wiped majority neither founds a cluster nor votes in the old one');
+StoreCluster::has_problem($one, 'join_waiting',
+	'a wiped majority neither founds a cluster nor votes in the old one',
+	message => qr/is empty.*is empty.*knows no leader/);
 StoreCluster::poll('the recovery',
 	sub { $three->psql('postgres', "SELECT store.recover_without_quorum('$id')") == 0 });
 $cluster->wait_all_writable;

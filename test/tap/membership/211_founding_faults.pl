@@ -114,7 +114,8 @@ for my $round (1 .. $ENV{STORE_ROUNDS} // 2)
 	my $lonely = $nodes[ ($round - 1) % 3 ];
 	$network->cut_off($lonely);
 	wipe($lonely);
-	ok($cluster->await_problem($lonely, qr/did not respond/), "round $round: isolated node waits");
+	StoreCluster::has_problem($lonely, 'join_waiting', "round $round: isolated node waits",
+		message => qr/did not respond/);
 	disturb();
 	converge();
 

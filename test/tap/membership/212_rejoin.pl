@@ -31,7 +31,8 @@ sub await_state
 	my ($node, $state) = @_;
 
 	$node->poll_query_until('postgres',
-		"SELECT state = '$state' AND problem !~ 'not running' FROM store.status")
+		"SELECT state = '$state' AND 'raft_not_running' NOT IN (SELECT code FROM store.problems)
+		FROM store.status")
 	  or BAIL_OUT("never $state");
 	return;
 }

@@ -25,19 +25,9 @@ sub findings
 	return sql($node, 'SET ROLE pg_monitor; SELECT status, message FROM store.check_members()');
 }
 
-sub health_becomes
-{
-	my ($node, $pattern, $name) = @_;
-	my $health;
-
-	$node->reload;
-	StoreCluster::poll($name,
-		sub { ($health = sql($node, 'SELECT * FROM store.health()')) =~ $pattern });
-	return like($health, $pattern, $name);
-}
-
 is(findings($two), '', 'equal members have no findings');
-health_becomes($two, qr/^OK/, 'and are healthy');
+$two->reload;
+StoreCluster::becomes_healthy($two, 'and are healthy');
 
 # Only one of the two older members has this role.
 my $reader = q{CREATE ROLE reader; SELECT store.grant_read('reader')};
@@ -59,12 +49,17 @@ sql($three, q{CREATE ROLE app LOGIN PASSWORD 'secret' ROLE endpoint;
 	SELECT store.grant_keys('app', 'write')});
 ok($cluster->wait_ready($three), 'the endpoint needs only the grants on keys');
 $three->restart;
-health_becomes($three, qr/^CRITICAL\|role "reader"/, 'SQL grants count, also after a restart');
+$three->reload;
+StoreCluster::has_problem($three, 'grants_missing', 'SQL grants count, also after a restart',
+	objects => 'reader', health => 'CRITICAL');
 sql($_, $reader) for $two, $three;
-health_becomes($three, qr/^OK/, 'with all grants it is ready');
+$three->reload;
+StoreCluster::becomes_healthy($three, 'with all grants it is ready');
 
 sql($two, q{SELECT store.revoke_read('reader')});
-health_becomes($two, qr/^CRITICAL\|role "reader"/, 'old members need what the majority has');
+$two->reload;
+StoreCluster::has_problem($two, 'grants_missing', 'old members need what the majority has',
+	objects => 'reader', health => 'CRITICAL');
 like(findings($one), qr/^WARNING.* on member "node2"/, 'which warns about it');
 sql($_, q{SELECT store.grant_read('reader', kind => 'Pod')}) for $one, $two;
 sql($_, q{SELECT store.grant_read('reader', kind => 'Job')}) for $two, $three;
@@ -82,21 +77,27 @@ like(findings($one), qr/policy own on store.resources differs/, 'conditions of c
 $cluster->sql_everywhere('DROP POLICY own ON store.resources');
 
 $cluster->configure($two, q{store.history_retention = '2h'});
-health_becomes($two, qr/^WARNING\|setting store.history_retention differs.*"7200s" on "node2"/,
-	'settings');
+$two->reload;
+StoreCluster::has_problem($two, 'setting_differs', 'settings',
+	objects => 'store.history_retention', health => 'WARNING', message => qr/"7200s" on "node2"/);
 $cluster->configure($two, q{store.history_retention = '60min'});
-health_becomes($two, qr/^OK/, 'but not their spelling');
+$two->reload;
+StoreCluster::becomes_healthy($two, 'but not their spelling');
 
 sql($three, 'ALTER ROLE peer PASSWORD $$changed$$');
-health_becomes($two, qr/^WARNING\|a new connection to member "node3" failed: .*password/,
-	'peer credentials that would fail on reconnect');
+$two->reload;
+StoreCluster::has_problem($two, 'member_unreachable',
+	'peer credentials that would fail on reconnect', members => 'node3', health => 'WARNING',
+	message => qr/password/);
 sql($one, q{SELECT store.remove_member('node3')});
 
 $cluster->certify('server', days => 29);
-health_becomes($two, qr{^WARNING\|certificate "/CN=server" in ".*server.crt" expires on},
-	'a certificate that expires in 29 days');
+$two->reload;
+StoreCluster::has_problem($two, 'certificate_expiring', 'a certificate that expires in 29 days',
+	objects => qr/server\.crt$/, health => 'WARNING');
 $cluster->certify('server', days => 31);
-health_becomes($two, qr/^OK/, 'but not in 31 days');
+$two->reload;
+StoreCluster::becomes_healthy($two, 'but not in 31 days');
 
 $cluster->certify('second', issuer => '', is_ca => 1, days => 1);
 append_to_file($cluster->file('ca.crt'), slurp_file($cluster->file('second.crt')));

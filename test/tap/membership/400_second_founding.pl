@@ -75,7 +75,8 @@ is($cluster->status($first, q{state <> 'detached'}), 't', 'a cluster of three do
 
 $others[1]->stop;
 my $offset = start_wiped();
-$cluster->await_problem($first, qr/members of an existing one call node "a"/);
+StoreCluster::has_problem($first, 'join_waiting', 'a node that is called waits',
+	message => qr/call node "a"/);
 is($cluster->status($first, 'state'), 'unjoined', 'a node that one member calls founds nothing');
 $others[1]->start;
 put($first, 'rejoined');
@@ -92,7 +93,7 @@ ok( $others[0]->poll_query_until('postgres',
 	'a stray member reaches a cluster that was founded meanwhile');
 put($first, 'beside');
 $others[1]->start;
-$cluster->await_problem($first, qr/detached: it founded a second cluster/);
+StoreCluster::has_problem($first, 'founded_second_cluster', 'the second cluster is detached');
 is(names($first), 'alone beside', 'that stops for a majority, and keeps its data');
 put($others[0], 'after');
 

@@ -15,6 +15,9 @@ my $DETACH = 'SELECT store.detach(cluster_id) FROM store.status';
 my $cluster = DeclaredCluster->new;
 my ($one, $two, $three) = $cluster->nodes;
 
+# Whichever check meets the fork first detaches the member.
+my $STOPPED = qr/^(?:fenced|log_forked|state_diverged)$/;
+
 sub succeed
 {
 	my ($node, $query) = @_;
@@ -37,14 +40,6 @@ sub refuses
 	return like(join(' ', StoreCluster::sqlstate($node, $query)), $pattern, $name);
 }
 
-sub reports
-{
-	my ($node, $pattern, $name) = @_;
-
-	local $Test::Builder::Level = $Test::Builder::Level + 1;
-	return ok($cluster->await_problem($node, $pattern), $name);
-}
-
 sub rejoin
 {
 	my ($node, $contact) = @_;
@@ -60,7 +55,7 @@ refuses($two, 'SELECT store.detach(gen_random_uuid())', qr/^22023 .*does not mat
 	'detach() needs the cluster ID');
 $two->safe_psql('postgres', $DETACH);
 $two->restart;
-reports($two, qr/an administrator has detached it/, 'detach() outlasts a restart');
+StoreCluster::has_problem($two, 'detached_by_operator', 'detach() outlasts a restart');
 refuses($two, $RESTORE, qr/^55000 .*has not lost quorum/s, 'no recovery retires a working cluster');
 $two->safe_psql('postgres', 'SELECT store.keep_identity()');
 ok(put($two, 'resumed'), 'keep_identity() undoes detach()');
@@ -74,10 +69,11 @@ ok(put($two, 'resumed'), 'keep_identity() undoes detach()');
 	$clone->append_conf('postgresql.conf', 'port = ' . $clone->port);
 	$clone->start;
 	succeed($clone, 'SELECT store.keep_identity()');
-	reports($clone, qr/no member has reached this node/, 'a clone is silent without its original');
+	StoreCluster::has_problem($clone, 'no_leader', 'a clone is silent without its original',
+		message => qr/no member has reached/);
 	$clone->poll_query_until('postgres', 'SELECT bool_and(connected) FROM store.members');
 	$two->start;
-	reports($clone, qr/it is a clone/, 'and detaches when it finds it');
+	StoreCluster::has_problem($clone, 'clone', 'and detaches when it finds it');
 	ok(put($two, 'original'), 'the original goes on');
 	$clone->safe_psql('postgres', $RESTORE);
 	put($clone, 'drill');
@@ -145,15 +141,15 @@ for my $in_later_term (0, 1)
 	put($one, "restarted-$in_later_term");
 	$two->stop;
 	$three->start;
-	reports($three, $in_later_term ? qr/this node is detached/ : qr/no majority agrees/,
+	StoreCluster::has_problem($three, $in_later_term ? $STOPPED : 'divergence_undecided',
 		'the third has met the other side');
 
 	# It forgets what it saw before the third had applied its writes.
 	$one->restart;
-	reports($one, qr/has forked from that of "/, 'the fork is reported without a majority');
+	StoreCluster::has_problem($one, 'history_forked', 'the fork is reported without a majority');
 	$two->start;
-	reports($three, qr/this node is detached/, 'the member in the minority stops');
-	reports($_, qr/has forked from that of "/, $_->name . ' reports it') for $cluster->nodes;
+	StoreCluster::has_problem($three, $STOPPED, 'the member in the minority stops');
+	StoreCluster::has_problem($_, 'history_forked', $_->name . ' reports it') for $cluster->nodes;
 	refuses($three, 'SELECT store.rejoin()', qr/^55000 .*has forked/s, 'rejoin() keeps its writes');
 	rejoin($three, $one);
 }
@@ -161,8 +157,9 @@ for my $in_later_term (0, 1)
 {
 	fork_history('fenced');
 	$three->start;
-	reports($_, qr/this node is detached/, $_->name . ' is fenced') for $one, $two;
-	reports($_, qr/has forked from that of "/, $_->name . ' reports the fork') for $cluster->nodes;
+	StoreCluster::has_problem($_, $STOPPED, $_->name . ' is fenced') for $one, $two;
+	StoreCluster::has_problem($_, 'history_forked', $_->name . ' reports the fork')
+	  for $cluster->nodes;
 	refuses($three, $RECOVER, qr/^55000 .*has writes that this node lacks/s, 'no side is chosen');
 	refuses($one, $RESTORE, qr/^55000 .*has writes that this node lacks/s, 'without force');
 
@@ -180,14 +177,15 @@ for my $in_later_term (0, 1)
 	succeed($one, $RECOVER);
 	put($one, 'recovered');
 	$_->start for $two, $three;
-	reports($_, qr/replaced by the recovered cluster/, $_->name . ' is retired') for $two, $three;
+	StoreCluster::has_problem($_, 'cluster_replaced', $_->name . ' is retired') for $two, $three;
 	ok(put($one, 'unharmed'), 'the recovered cluster goes on');
 
 	$one->stop;
 	$two->safe_psql('postgres', $RESTORE);
 	put($two, 'later');
 	$one->start;
-	reports($one, qr/recovered cluster \S+ on "b"/, 'of two recoveries, the earlier one stops');
+	StoreCluster::has_problem($one, 'cluster_replaced', 'of two recoveries, the earlier one stops',
+		message => qr/ on "b"/);
 	rejoin($_, $two) for $one, $three;
 	is($three->safe_psql('postgres', q{SELECT store.get('ConfigMap', 'later', 'default') IS NULL}),
 		'f', 'retired members can be rebuilt');

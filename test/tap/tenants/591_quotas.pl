@@ -34,14 +34,14 @@ sub usage
 	return sql("SELECT keys, bytes FROM store.quotas WHERE prefix = '$prefix'");
 }
 
-sub health { return sql('SELECT status, message FROM store.health()') }
+sub problems { return sql(q{SELECT severity, objects FROM store.problems WHERE code ~ '^quota'}) }
 
 put('/blue/1', 13);
 sql(q{SELECT store.set_quota('/blue/', 10, '200 bytes'), store.set_quota('/blue/sub/', 1)});
 is(usage('/blue/'), '1|20', 'keys that exist are counted');
-unlike(health(), qr/quota/x, 'health has no complaint');
+is(problems(), '', 'health has no complaint');
 is(put('/blue/2', 153), 'ok', 'a write within the limits');
-like(health(), qr{^WARNING .* quota \s is \s nearly \s full: \s "/blue/"}x, 'health warns at 90%');
+is(problems(), 'WARNING|{/blue/}', 'health warns at 90%');
 is(put('/blue/3', 14), $NO_SPACE, 'one byte too many is refused');
 is(put('/blue/3', 13), 'ok', 'but the limit can be reached');
 is(put('/blue/3', 13), 'ok', 'a write that adds nothing goes on');
