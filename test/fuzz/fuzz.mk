@@ -1,6 +1,6 @@
 # Fuzzing and static analysis, included by the top-level Makefile.
 #
-#   make fuzz [FUZZ_SECONDS=60] [FUZZ_SEED=n] [JOBS=2]
+#   make fuzz [FUZZ_EFFORT=1] [SEED=n] [JOBS=2]
 #   make raft-tidy
 #   make raft-sanitize [SEED=n] [SANITIZE_SEEDS=100] [JOBS=2]
 #
@@ -8,13 +8,16 @@
 # what its version is) and clang-tidy.
 
 FUZZ_CLANG ?= clang
-FUZZ_SECONDS ?= 60
-FUZZ_SEED ?= 0
+FUZZ_EFFORT ?= 1
 JOBS ?= 2
 FUZZ_BUILD = build/fuzz
 
-FUZZ_TARGETS = message command membership initial_cluster jsonb object record raft etcd json http1 \
-	auth token backup channel
+# Each target with its number of inputs.  Together they take about a minute of CPU time, which
+# FUZZ_EFFORT multiplies.
+FUZZ_RUNS = message:150000 command:150000 membership:100000 initial_cluster:200000 jsonb:250000 \
+	object:30000 record:60000 raft:12000 etcd:150000 json:80000 http1:100000 auth:50000 \
+	token:200000 backup:35000 channel:50000
+FUZZ_TARGETS = $(foreach runs,$(FUZZ_RUNS),$(firstword $(subst :, ,$(runs))))
 
 # The pure layer, the core, and what stands in for the server.
 FUZZ_ETCD = etcd/buffer etcd/json_read etcd/json_write etcd/message
@@ -42,7 +45,7 @@ FUZZ_HEADERS = $(wildcard src/*/*.h test/fuzz/*.h test/unit/*.h)
 
 .PHONY: fuzz fuzz-build fuzz-clean
 fuzz: fuzz-build
-	test/fuzz/run.sh $(FUZZ_BUILD) $(FUZZ_SECONDS) $(JOBS) $(FUZZ_SEED) $(FUZZ_TARGETS)
+	test/fuzz/run.sh $(FUZZ_BUILD) $(FUZZ_EFFORT) $(JOBS) $$(test/lib/seed) $(FUZZ_RUNS)
 
 fuzz-build: $(FUZZ_TARGETS:%=$(FUZZ_BUILD)/fuzz_%) $(FUZZ_BUILD)/seeds/done
 
