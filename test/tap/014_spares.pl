@@ -9,7 +9,8 @@ use PostgreSQL::Test::Utils;
 use StoreCluster;
 use Test::More;
 
-my $cluster = StoreCluster->new(steady => 1);
+# A flush on a busy disk can take longer than the other member is left waiting.
+my $cluster = StoreCluster->new(steady => 1, conf => "fsync = off\n");
 my $leader = $cluster->wait_for_leader;
 my @followers = $cluster->others($leader);
 
