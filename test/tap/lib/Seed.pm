@@ -18,8 +18,8 @@ sub seed
 	my $is_fresh = !length $ENV{SEED};
 	my $seed = $is_fresh ? 1 + int rand 999_999_999 : $ENV{SEED};
 
-	die "SEED must be an integer from 1 to 999999999, not \"$seed\"\n"
-	  if $seed !~ /\A[1-9]\d{0,8}\z/a;
+	die "SEED must be an integer from 1 to 2147483647, not \"$seed\"\n"
+	  if $seed !~ /\A[1-9]\d*\z/a || $seed >= 2**31;
 	$is_fresh ? diag("SEED=$seed") : note("SEED=$seed");
 	$ENV{SEED} = $seed;    ## no critic (RequireLocalizedPunctuationVars)
 	srand $seed;
