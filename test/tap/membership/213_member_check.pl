@@ -80,6 +80,8 @@ $cluster->configure($two, q{store.history_retention = '2h'});
 $two->reload;
 StoreCluster::has_problem($two, 'setting_differs', 'settings',
 	objects => 'store.history_retention', health => 'WARNING', message => qr/"7200s" on "node2"/);
+like(sql($two, 'SELECT * FROM store.health()'),
+	qr/^WARNING\|setting store.history_retention differs/, 'store.health() has its text');
 $cluster->configure($two, q{store.history_retention = '60min'});
 $two->reload;
 StoreCluster::becomes_healthy($two, 'but not their spelling');
