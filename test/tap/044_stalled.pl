@@ -123,10 +123,11 @@ my $floor = put_many('second', 300);
 $node->safe_psql('postgres', "SELECT store.compact($floor)");
 my $segments = join ' UNION ALL ',
   map { "SELECT resource_version FROM store.events_$_" } 0 .. 7;
+my $n_ticks = 0;
 StoreCluster::poll(
 	'history to go',
 	sub {
-		put('Tick', rand());
+		put('Tick', ++$n_ticks);
 		return $node->safe_psql('postgres',
 			"SELECT count(*) FROM ($segments) AS e WHERE resource_version <= $last") == 0;
 	});
