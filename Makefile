@@ -121,7 +121,7 @@ tap: build/raft/raft_replay
 # Not part of scripts/check: rude clients for long, and too many of them.
 .PHONY: soak
 soak:
-	SOAK_SECONDS=$$(($(MINUTES) * 60)) SOAK_SEED='$(SEED)' \
+	SOAK_SECONDS=$$(($(MINUTES) * 60)) \
 	$(MAKE) tap PROVE_TESTS=test/tap/033_soak.pl PROVE_FLAGS=--verbose
 
 # As root: FOLDER keeps the base system and the images for the next time.
@@ -151,9 +151,9 @@ help:
 	@echo 'make upgrades        rolling upgrade, SQL tests and examples of every earlier release'
 	@echo 'make major-upgrade   three members from PostgreSQL 15 to 18, under load'
 	@echo 'make raft-traces     golden traces of the consensus core'
-	@echo 'make raft-sim        simulate it (SEEDS=n)'
+	@echo 'make raft-sim        simulate it (SEEDS=n SEED=n)'
 	@echo 'make unit-test       tests of codecs and rules that need no server'
-	@echo 'make fuzz            feed the decoders and the core with anything (FUZZ_SECONDS=n)'
+	@echo 'make fuzz            feed the decoders and the core with anything (FUZZ_EFFORT=n)'
 	@echo 'make raft-tidy       static analysis of the consensus core'
 	@echo 'make raft-sanitize   simulate it with sanitizers (SANITIZE_SEEDS=n)'
 	@echo 'make mutants         does each test fail without what it shows? (ONLY=mutant or test)'

@@ -9,6 +9,7 @@
 
 # A failure of scripts/check must be repeatable.  The long runs draw fresh seeds.
 export SEED=${SEED:-1}
+export PERL_HASH_SEED=$SEED PERL_PERTURB_KEYS=0 PYTHONHASHSEED=$SEED
 
 CLUSTER=${WORKSHOP:-}/regress
 
