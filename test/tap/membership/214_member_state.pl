@@ -98,6 +98,10 @@ my $UNGUARDED = 'SET session_replication_role = replica; SET allow_system_table_
 is(sql($_, $INTACT), 't', $_->name . ' has intact tables') for $one, $copy;
 sql($copy, "$UNGUARDED; DELETE FROM store.resources");
 is(sql($copy, $INTACT), 'f', 'a detached member notices a missing row');
+sql($copy, q{GRANT USAGE ON SCHEMA store_internal TO pg_monitor;
+	GRANT EXECUTE ON FUNCTION store_internal.tables_are_intact TO pg_monitor});
+is((StoreCluster::sqlstate($copy, "SET ROLE pg_monitor; $INTACT"))[0],
+	'42501', 'that check is for superusers, whatever was granted');
 
 # These sentences are a stored format, here as release 0.3 wrote them.
 my $ID = '01234567-89ab-81ef-8123-456789abcdef';
@@ -125,6 +129,7 @@ $copy->stop;
 
 sql($three, 'SELECT store.leave()');
 becomes($three, 'removed CRITICAL', 'removed {} {}');
+is(sql($three, $INTACT), 't', 'a removed member can check its tables');
 sql($three, 'DROP EXTENSION store; CREATE EXTENSION store');
 becomes($three, 'unjoined CRITICAL', 'unjoined {} {}', 'join_required {} {}');
 sql($_, q{CREATE ROLE app; SELECT store.grant_read('app')}) for $one, $two;
