@@ -111,7 +111,7 @@ def main(seed, seconds, *conninfos):
         client.join()
         print(f"bank client {client.number}: {dict(sorted(client.outcomes.items()))}")
 
-    deadline = time.monotonic() + 300
+    deadline = time.monotonic() + 120
     for conninfo in conninfos:
         while True:
             try:

@@ -26,7 +26,10 @@
 #include <unistd.h>
 
 /* Until then, all nodes and watchers should have arrived when all is quiet. */
-#define DRAIN_LIMIT_MS	300000
+#define DRAIN_LIMIT_MS	120000
+
+/* How much longer a run may take until every fault has come. */
+#define FAULTS_LIMIT_MS	300000
 
 Check		check = {.seconds = 60,.rate = 150};
 Torture		torture;
@@ -336,8 +339,9 @@ run(void)
 		maintainers[i] = start_thread(maintenance_main, (void *) (intptr_t) i);
 
 	(void) wait_in_phase(PHASE_TROUBLE, check.seconds * 1000);
-	limit = now_ms() + DRAIN_LIMIT_MS;
-	while (!came_all() && now_ms() < limit && wait_in_phase(PHASE_TROUBLE, 100))
+	limit = now_ms() + FAULTS_LIMIT_MS;
+	while (!came_all() && check.violations == 0 && now_ms() < limit &&
+		   wait_in_phase(PHASE_TROUBLE, 100))
 		;
 	enter_phase(PHASE_QUIET);
 	/* the network first: others may wait for it */

@@ -99,7 +99,7 @@ func (w *watcher) follow() {
 }
 
 func (w *watcher) drain() {
-	deadline := time.Now().Add(5 * time.Minute)
+	deadline := time.Now().Add(2 * time.Minute)
 	for w.version.Load() < acknowledged.Load() {
 		if time.Now().After(deadline) {
 			violation("the watcher of %v stays at %d", w.member.Endpoints(), w.version.Load())
