@@ -4,6 +4,7 @@ import getpass
 import os
 import re
 import sys
+import warnings
 from datetime import datetime, timezone
 from functools import cache
 from pathlib import Path
@@ -19,6 +20,9 @@ from storectl.errors import CommandError
 PEM = serialization.Encoding.PEM
 PASSPHRASE = "STORECTL_CA_PASSPHRASE"
 BLOCK = re.compile(rb"-----BEGIN ([A-Z0-9 ]+)-----(.*?)-----END \1-----", re.S)
+
+# Some existing CAs have the serial number 0, which OpenSSL accepts.
+warnings.filterwarnings("ignore", "Parsed a (negative )?serial number")
 
 PrivateKey: TypeAlias = (
     ec.EllipticCurvePrivateKey
