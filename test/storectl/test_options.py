@@ -7,6 +7,7 @@ import tempfile
 import unittest
 from argparse import Namespace
 from pathlib import Path
+from textwrap import dedent, indent
 
 from fake_apiserver import FakeApiServer
 
@@ -51,11 +52,25 @@ class Options(unittest.TestCase):
             self.assertEqual(options.validate, level)
 
     def test_without_the_functions_that_macos_lacks(self):
-        before = "del os.memfd_create, os.getresuid, os.setresuid, os.fdatasync, os.O_TMPFILE"
+        names = "memfd_create", "getresuid", "setresuid", "fdatasync", "O_TMPFILE"
+        before = f"for name in {names}: vars(os).pop(name, None)"
         directory = self.enterContext(tempfile.TemporaryDirectory())
         for words in ["--help"], ["certs", "-d", f"{directory}/certs", "a"]:
             done = storectl(*words, before=before)
             self.assertEqual((done.returncode, done.stderr), (Exit.OK, ""))
+
+    def test_init_needs_linux(self):
+        before = "import storectl.commands.init; sys.platform = 'darwin'"
+        done = storectl("init", "missing", before=before)
+        self.assertRegex(done.stderr, "^storectl: error: .*Linux")
+
+    def test_ca_with_serial_number_0_causes_no_warning(self):
+        directory = self.enterContext(tempfile.TemporaryDirectory())
+        create = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 9999"
+        create += " -subj /CN=ca -set_serial 0 -keyout ca.key -out ca.crt"
+        subprocess.run(create.split(), cwd=directory, capture_output=True, check=True)
+        done = storectl("certs", "-d", directory, "a")
+        self.assertEqual((done.returncode, done.stderr), (Exit.OK, ""))
 
     def test_missing_library(self):
         done = storectl("--version", before="sys.modules['psycopg2'] = None")
@@ -76,9 +91,13 @@ class Verbose(unittest.TestCase):
         before = f"""
 from storectl.commands import verify
 from storectl.etcd import Etcd
+from storectl.host.server import execute
 from storectl.kube.client import Client
 config, secret = {str(self.config)!r}, {SECRET!r}
-verify.run = lambda options: {code} and 0
+def run(options):
+{indent(dedent(code), "    ")}
+    return 0
+verify.run = run
 """
         done = storectl("--verbose", "verify", before=before)
         self.assertEqual(done.stdout, "")
@@ -103,6 +122,23 @@ verify.run = lambda options: {code} and 0
         for expected in "plugin echo", f"GET {self.server.url}/secrets/db", "status 200":
             self.assertIn(expected, log)
 
+    def test_program(self):
+        self.assertIn("running true -o ... x", self.log_of("execute('true', '-o', secret, 'x')"))
+
+    def test_statements(self):
+        log = self.log_of("""
+            from unittest.mock import patch
+            from psycopg2.sql import Literal
+            from storectl.database import Session
+            with patch("psycopg2.connect"):
+                session = Session({}, bare=True)
+            session.rows("SELECT length(%s)", secret)
+            session.rows(Literal(secret))
+            with session.transaction():
+                session.rows(f"ALTER ROLE a PASSWORD '{secret}'")
+        """)
+        self.assertIn("SELECT length(%s)", log)
+
     def test_etcd_login(self):
         url = f"unix://{self.directory}/socket"
         log = self.log_of(f"Etcd({url!r}, login=('root', secret))")
@@ -123,6 +159,7 @@ verify.run = lambda options: {code} and 0
         self.assertEqual([quiet.returncode, loud.returncode], [Exit.UNAVAILABLE] * 2)
         self.assertRegex(quiet.stderr, "^storectl: error: ")
         self.assertTrue(loud.stderr.endswith(quiet.stderr))
+        self.assertIn(f"connecting to host={self.directory}", loud.stderr)
         self.assertIn("Traceback", loud.stderr)
         self.assertNotIn(SECRET, loud.stderr)
 

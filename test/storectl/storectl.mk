@@ -1,0 +1,5 @@
+# Pins the newest releases of storectl's libraries in constraints.txt, and tests with them.
+.PHONY: check-storectl-newest
+check-storectl-newest:
+	bash -c '. scripts/lib.sh && . scripts/wheels.sh && update_storectl_constraints'
+	scripts/test test/tap/storectl/661_storectl_package.pl
