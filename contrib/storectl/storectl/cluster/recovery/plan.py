@@ -213,7 +213,8 @@ def make(found: Inventory, name: str | None) -> Plan:
         )
     members = dict(source.lists)
     for node in lost:
-        members = node.lists | members
+        if node.state.phase != Phase.REMOVED:  # its lists have missed later removals
+            members = node.lists | members
     if not source.serves:
         members |= found.listed
     for node in found.nodes:
