@@ -98,8 +98,7 @@ sub daemon_pid
 mkdir "$home/$_" for qw(repository tmp);
 shell('git init -q; echo ignored >.gitignore');
 shell('tar -c --exclude=saved -C "$1" "${@:2}" | tar -x', $top,
-	qw(scripts/release-check scripts/lib.sh scripts/tools.sh),
-	qw(test/release test/operator/processes.py));
+	qw(scripts test/release test/operator/processes.py));
 
 # Named suites, resuming, and the source that results belong to.
 define('a=[good("a1"), good("a2")]', 'b=[good("b1")]');
