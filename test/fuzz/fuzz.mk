@@ -32,6 +32,8 @@ FUZZ_OBJS = $(FUZZ_STORE:%=$(FUZZ_BUILD)/%.o) $(FUZZ_ETCD:%=$(FUZZ_BUILD)/%.o) \
 	$(FUZZ_CORE:%=$(FUZZ_BUILD)/core_%.o) \
 	$(FUZZ_BUILD)/walk.o $(FUZZ_BUILD)/jsonb_server.o $(FUZZ_BUILD)/fuzz.o
 
+# The measured depth of the stack varies with its address, which no seed repeats.
+FUZZ_COVERAGE = -fsanitize=fuzzer-no-link -fno-sanitize-coverage=stack-depth
 FUZZ_SANITIZE = -fsanitize=address,undefined -fno-sanitize-recover=all
 FUZZ_CFLAGS = -std=gnu11 -g -O1 -Wall -Wno-ignored-attributes -Werror -fno-omit-frame-pointer \
 	-ffunction-sections -fdata-sections $(FUZZ_SANITIZE) \
@@ -51,15 +53,15 @@ fuzz-build: $(FUZZ_TARGETS:%=$(FUZZ_BUILD)/fuzz_%) $(FUZZ_BUILD)/seeds/done
 
 $(FUZZ_BUILD)/%.o: src/%.c $(FUZZ_HEADERS)
 	@mkdir -p $(@D)
-	$(FUZZ_CLANG) $(FUZZ_CFLAGS) -fsanitize=fuzzer-no-link -c -o $@ $<
+	$(FUZZ_CLANG) $(FUZZ_CFLAGS) $(FUZZ_COVERAGE) -c -o $@ $<
 
 $(FUZZ_BUILD)/core_%.o: src/raft/%.c $(FUZZ_HEADERS)
 	@mkdir -p $(@D)
-	$(FUZZ_CLANG) $(FUZZ_CFLAGS) -fsanitize=fuzzer-no-link -c -o $@ $<
+	$(FUZZ_CLANG) $(FUZZ_CFLAGS) $(FUZZ_COVERAGE) -c -o $@ $<
 
 $(FUZZ_BUILD)/%.o: test/fuzz/%.c $(FUZZ_HEADERS)
 	@mkdir -p $(@D)
-	$(FUZZ_CLANG) $(FUZZ_CFLAGS) -fsanitize=fuzzer-no-link -c -o $@ $<
+	$(FUZZ_CLANG) $(FUZZ_CFLAGS) $(FUZZ_COVERAGE) -c -o $@ $<
 
 $(FUZZ_BUILD)/fuzz_initial_cluster: $(FUZZ_BUILD)/common/initial_cluster.o
 

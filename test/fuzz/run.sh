@@ -6,7 +6,8 @@
 #	run.sh BUILD_FOLDER EFFORT JOBS SEED TARGET:RUNS...
 #
 # Each target gets EFFORT times RUNS inputs, and JOBS targets run at a time.
-# With an effort of 1, the same build and seed try the same inputs.  Prints a
+# With an effort of 1, the same build and seed try the same inputs, except that
+# those of "record" sometimes differ.  Prints a
 # line for each target; below a failed one, what it found and where the input
 # is that led there.  "FOLDER/fuzz_TARGET INPUT" shows it again.
 #
