@@ -508,7 +508,7 @@ class Waiting(unittest.TestCase):
         request = request_for("b", confirm)
         with (
             patch.object(inventory, "take", return_value=found),
-            patch.multiple(recover, show=Mock(), progress=Mock()),
+            patch.multiple(recover, show=Mock(), progress=Mock(), verify=MagicMock()),
         ):
             self.assertRaisesRegex(CommandError, "not confirmed", recover.recover, request, {})
 
