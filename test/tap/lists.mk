@@ -3,7 +3,7 @@
 tap_files = $(foreach number,$(1),$(wildcard test/tap/$(number)_*.pl test/tap/*/$(number)_*.pl))
 
 # Only "scripts/check --all" runs these.  The longest come first, so that the jobs end together.
-TAP_SLOW = $(call tap_files,093 060 071 480 136 103 070 030 007 051 160 220 211 380)
+TAP_SLOW = $(call tap_files,103 162 380 661 480 093 060 071 136 070 030 007 051 160 220 211 166)
 TAP_QUICK = $(filter-out $(TAP_SLOW),$(sort $(wildcard test/tap/*.pl test/tap/*/*.pl)))
 TAP_TESTS_FILES = $(TAP_SLOW) $(TAP_QUICK)
 
