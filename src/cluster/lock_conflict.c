@@ -14,7 +14,8 @@
  * The session that holds a lock is ended, and not one that waits for it in front
  * of our worker: an ALTER TABLE behind an idle reader is in the way, too, but will
  * be through as soon as the reader has gone.  The exception is a holder that awaits
- * its own write, which would take effect although the rest of its transaction fails.
+ * its own write, which would take effect although the rest of its transaction fails,
+ * or the copy worker, which cannot finish without the raft worker.
  *
  * Copyright (c) 2026, store contributors
  *
@@ -295,6 +296,15 @@ find_rivals(const LockData *locks, int worker)
 	return pids;
 }
 
+/* Tell whether a process keeps its locks until the worker has served it, and must not be ended. */
+static bool
+depends_on(int holder, int worker)
+{
+	return request_is_in_flight(holder) ||
+		(worker == status_worker_pid(WORKER_RAFT) && holder != 0 &&
+		 holder == status_worker_pid(WORKER_COPY));
+}
+
 static void
 unblock(int worker)
 {
@@ -305,7 +315,7 @@ unblock(int worker)
 
 	foreach(cell, holders)
 	{
-		if (rivals == NIL && request_is_in_flight(lfirst_int(cell)))
+		if (rivals == NIL && depends_on(lfirst_int(cell), worker))
 			rivals = find_rivals(locks, worker);
 	}
 	if (rivals != NIL)

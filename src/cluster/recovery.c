@@ -21,6 +21,7 @@
 #include "cluster/server_identity.h"
 #include "cluster/standing.h"
 #include "mb/pg_wchar.h"
+#include "ipc/copy_status.h"
 #include "ipc/read_index.h"
 #include "ipc/request.h"
 #include "replication/configuration.h"
@@ -326,6 +327,7 @@ serve_until_decided(void)
 													   ALLOCSET_DEFAULT_SIZES);
 	uint64		looked_ms = monotonic_ms();
 
+	copy_cancel();
 	publish_detached();
 	read_index_wake_all();
 	MemoryContextSwitchTo(turn_context);

@@ -13,6 +13,7 @@
 #include "cluster/founding.h"
 #include "cluster/marker.h"
 #include "commands/extension.h"
+#include "ipc/copy_status.h"
 #include "ipc/request.h"
 #include "ipc/worker.h"
 #include "replication/configuration.h"
@@ -121,6 +122,7 @@ standing_reset(const Membership *former, const RequestId *request)
 	Answer		answer = {.kind = ANSWER_INDEX};
 	ListCell   *cell;
 
+	copy_cancel();
 	worker_begin("discarding the data of this node");
 
 	/* As with DROP EXTENSION, the other workers wait between transactions and then exit. */

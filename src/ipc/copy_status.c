@@ -9,6 +9,9 @@
  */
 #include "ipc/copy_status.h"
 
+#include <signal.h>
+
+#include "ipc/node_status.h"
 #include "miscadmin.h"
 #include "storage/ipc.h"
 #include "storage/lwlock.h"
@@ -119,6 +122,18 @@ copy_fulfilled(void)
 	memset(&shared->request, 0, sizeof(shared->request));
 	shared->believed = false;
 	SpinLockRelease(&shared->mutex);
+}
+
+void
+copy_cancel(void)
+{
+	int			pid;
+
+	/* A copy worker that has not published its pid yet will find no request. */
+	copy_fulfilled();
+	pid = status_worker_pid(WORKER_COPY);
+	if (pid != 0)
+		(void) kill(pid, SIGTERM);
 }
 
 /* ------------------------------------------------------------------------

@@ -105,6 +105,13 @@ extern bool copy_is_wanted(CopyRequest *request, uint64 now_ms,
 extern void copy_failed(uint64 now_ms);
 extern void copy_fulfilled(void);
 
+/*
+ * Withdraw the request, and end the copy worker.  The raft worker calls this when it stops
+ * lending the log.  Otherwise the copy worker would wait for the log forever, with its locks and
+ * unseen by the deadlock detector.
+ */
+extern void copy_cancel(void);
+
 /* ------------------------------------------------------------------------
  * Borrowing the log
  * ------------------------------------------------------------------------
