@@ -21,6 +21,7 @@ is_deeply(
 my %section = $page =~ /^#+ (storectl [a-z ]+)\n\nUsage:(.*?)(?=^#|\z)/msg;
 my (undef, $help) = capture("$top/contrib/storectl/bin/storectl", '--help');
 my @commands = $help =~ /^ {4}(\w+)/mg;
+my ($common) = $page =~ /^## Common options\n(.*?)^#/ms;
 ok(scalar @commands, 'storectl lists its commands');
 while (my $command = shift @commands)
 {
@@ -28,10 +29,10 @@ while (my $command = shift @commands)
 	my ($usage) = $help =~ /\A(usage: .*?)\n\n/s or die "no usage message for $command";
 	my ($actions) = $help =~ /^actions:\n(.*)/ms;
 	my $text = $section{"storectl $command"} // '';
-	my @options = grep { !/^(?:-h|--json|--dsn|--certs)$/ } $usage =~ /[\s\[(](--?\w[\w-]*)/g;
+	my @options = grep { $_ ne '-h' } $usage =~ /[\s\[(](--?\w[\w-]*)/g;
 
 	push @commands, map { "$command $_" } ($actions // '') =~ /^ {4}(\w+)/mg;
-	my @missing = grep { $text !~ /^\| `[^`]*(?<![\w-])\Q$_\E[ ,`]/m } @options;
+	my @missing = grep { "$common$text" !~ /^\| `[^`]*(?<![\w-])\Q$_\E[ ,`]/m } @options;
 	is($text ? "@missing" : 'the section', '', "storectl $command: nothing is missing");
 }
 
