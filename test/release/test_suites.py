@@ -84,13 +84,14 @@ class Suites(unittest.TestCase):
             self.assertEqual(repeated_after(f"{directory}*"), expected)
 
     def test_changed_cluster_test(self) -> None:
-        for file, test in (
-            (tap("002"), tap("002")),
-            ("test/storectl/test_undo.py", tap("572")),
-            ("test/tap/data/access_matrix.txt", tap("380")),
+        for file, tests in (
+            (tap("002"), {tap("002")}),
+            ("test/storectl/test_undo.py", {tap("572"), tap("661")}),
+            ("test/tap/data/access_matrix.txt", {tap("380")}),
         ):
-            expected = {suite: {test} for suite in by_suite(BEFORE) if "postgresql" in suite}
-            self.assertEqual(repeated_after(file), expected | {"mutants": mutants_of(test)})
+            expected = {suite: tests for suite in by_suite(BEFORE) if "postgresql" in suite}
+            expected["mutants"] = set().union(*map(mutants_of, tests))
+            self.assertEqual(repeated_after(file), expected)
 
     def test_changed_part_of_a_test(self) -> None:
         for file, suite, test in (
