@@ -43,6 +43,13 @@ class Options(unittest.TestCase):
     def test_invalid_global_option(self):
         self.assertEqual(storectl("--dsn").returncode, Exit.USAGE)
 
+    def test_malformed_connection_string_hides_the_password(self):
+        for dsn in f"postgresql://a:{SECRET}%zz@b", f"password=two {SECRET}":
+            done = storectl("--verbose", "status", "--dsn", dsn)
+            self.assertEqual(done.returncode, Exit.FAILED)
+            self.assertNotIn(SECRET, done.stderr)
+        self.assertIn('"hots"', storectl("status", "--dsn", "hots=a").stderr)
+
     def test_abbreviations_that_preceded_verbose(self):
         for option in "--v", "--ve", "--ver", "--vers":
             self.assertEqual(storectl(option).stdout, f"storectl {VERSION}\n")

@@ -19,6 +19,7 @@ from pathlib import Path
 
 import psycopg2
 from psycopg2.errorcodes import INSUFFICIENT_PRIVILEGE
+from psycopg2.extensions import parse_dsn
 
 from storectl import VERSION, arguments, commands, verbose
 from storectl.database import describe, is_unavailable
@@ -91,6 +92,17 @@ def fail(options: Namespace, message: str, hint: str | None, code: Exit) -> Exit
     return getattr(options, "failure", code) if code is Exit.FAILED else code
 
 
+def check_dsn(dsn: str) -> None:
+    """libpq quotes the part that it cannot parse, which may be the password."""
+    try:
+        parse_dsn(dsn)
+    except psycopg2.ProgrammingError:
+        if "password" not in dsn and "@" not in dsn:
+            raise
+        hint = "Quote a password with spaces. In a URI, percent-encode its special characters."
+        raise CommandError("--dsn is not a valid connection string", hint) from None
+
+
 def main() -> int:
     if isinstance(sys.stdout, io.TextIOWrapper):
         sys.stdout.reconfigure(encoding="utf-8", errors="backslashreplace", line_buffering=True)
@@ -106,6 +118,7 @@ def main() -> int:
     if options.verbose:
         verbose.enable()
     try:
+        check_dsn(options.dsn)
         return int(options.run(options))
     except CommandError as error:
         return fail(options, str(error), error.hint, error.code)
