@@ -2,10 +2,22 @@
 
 tap_files = $(foreach number,$(1),$(wildcard test/tap/$(number)_*.pl test/tap/*/$(number)_*.pl))
 
-# Only "scripts/check --all" runs these.  The longest come first, so that the jobs end together.
-TAP_SLOW = $(call tap_files,103 162 380 661 480 093 060 071 136 070 030 007 051 160 220 211 166)
-TAP_QUICK = $(filter-out $(TAP_SLOW),$(sort $(wildcard test/tap/*.pl test/tap/*/*.pl)))
-TAP_TESTS_FILES = $(TAP_SLOW) $(TAP_QUICK)
+# Plain "scripts/check" runs these: the short files, and the main ones of each topic.  Together they
+# take about 10 minutes on 2 cores.
+TAP_QUICK = $(call tap_files, \
+	001 002 003 004 005 008 009 010 011 012 013 014 016 032 040 043 050 073 080 087 088 100 \
+	101 102 111 113 114 120 130 134 135 140 152 168 170 171 172 182 183 190 191 193 200 212 \
+	221 241 260 300 311 313 330 332 340 342 343 344 345 346 350 351 354 356 359 360 361 362 \
+	363 364 365 369 370 371 410 431 452 462 511 512 520 540 542 550 551 560 561 572 582 586 \
+	592 594 597 598 599 600 602 614 660)
+
+# "scripts/check --all" runs every file.  The longest come first, so that the jobs end together.
+TAP_LONGEST = $(call tap_files, \
+	661 162 380 160 093 060 103 480 220 471 166 401 570 095 164 433 070 432 593 530 163 290 \
+	411 020 071 434 022 430 161 400 030 051)
+TAP_TESTS_FILES = $(TAP_LONGEST) \
+	$(filter-out $(TAP_LONGEST),$(sort $(wildcard test/tap/*.pl test/tap/*/*.pl)))
+TAP_SLOW = $(filter-out $(TAP_QUICK),$(TAP_TESTS_FILES))
 
 .PHONY: list-tap list-tap-quick list-tap-slow list-tests
 list-tap:
