@@ -27,7 +27,7 @@ from storectl.cluster import (
     refounding,
     rotation_checks,
 )
-from storectl.cluster.diagnosis import KINDS, Commands
+from storectl.cluster.diagnosis import KINDS, Commands, Diagnosis
 from storectl.cluster.discovery import Discovery, Node, Probe
 from storectl.cluster.member_list import Address
 from storectl.cluster.member_state import MemberState, Problem
@@ -81,10 +81,11 @@ def request_for(source, confirm):
     return recover.Request(Login({}), source, 60, False, True, confirm, Mock())
 
 
-def answer(name, cluster=OLD, *, plan=None, members="abc", **state):
+def answer(name, cluster=OLD, *, plan=None, members="abc", phase="active", **state):
     """Return what a survey learns from a member."""
-    rows = {n: {"address": ADDRESSES[n], "is_self": n == name, "connected": False} for n in members}
-    status = MemberState(name, "active", cluster_id=cluster, **state)
+    voter = {"connected": False, "role": "voter", "node_id": None}
+    rows = {n: voter | {"address": ADDRESSES[n], "is_self": n == name} for n in members}
+    status = MemberState(name, phase, cluster_id=cluster, **state)
     session = Mock(**{"value.return_value": None})
     return Node(session, status, name, 1, rows, ADDRESSES, operations.Records(plan))
 
@@ -94,6 +95,12 @@ def survey_of(*nodes, cause=Cause.SILENT):
     probes = {at: Probe({}, error=OSError("down"), cause=cause) for at in ADDRESSES.values()}
     probes |= {ADDRESSES[each.name]: Probe({}, node=each) for each in nodes}
     return Survey(Login({}), probes, [probes[ADDRESSES[nodes[0].name]]])
+
+
+def repairs(survey):
+    """Return the command and the advice of the last finding with each code."""
+    findings = Diagnosis(survey, Commands(survey, "", None)).findings()
+    return {finding.code: (finding.command, finding.advice) for finding in findings}
 
 
 def old_member(*readings):
@@ -138,6 +145,45 @@ class Surveys(unittest.TestCase):
                 self.assertRaisesRegex(CommandError, "has not finished"),
             ):
                 refounding.Refounding(founder.session, wanted)
+
+    def test_restore_waits_for_a_recovery_that_only_another_member_records(self):
+        rebuilt, source = answer("a"), answer("b")
+        source.records.recovery = RecoveryRecord("b", 1, ADDRESSES, OLD, 1)
+        with (
+            patch("storectl.cluster.operations.read", return_value=rebuilt.records),
+            patch.object(Survey, "around", return_value=survey_of(rebuilt, source)),
+            self.assertRaisesRegex(CommandError, "recovery .* has not finished"),
+        ):
+            refounding.Refounding(rebuilt.session, "restore 00")
+
+    def test_operation_whose_founder_has_lost_its_data(self):
+        wiped = answer("a", None, phase="unjoined", members="")
+
+        def repair(cluster, **state):
+            other = answer("b", cluster, plan=self.PLAN, **state)
+            return repairs(survey_of(other, wiped)).get("restore_unfinished")
+
+        for cluster, is_repeated in (OLD, True), (NEW, False):
+            command, advice = repair(cluster)
+            self.assertEqual(command, "storectl recover --from b")
+            self.assertEqual("restore again" in advice, is_repeated)
+        command, advice = repair(OLD, phase="removed")
+        self.assertEqual((command, "DROP EXTENSION" in advice), (None, True))
+        self.assertIsNone(repair(OLD, leader="b", role="leader"))
+        self.assertIsNone(repair(None, phase="unjoined"))
+
+    def test_first_repair_of_a_second_cluster_compares_the_writes(self):
+        leader = answer("a", NEW, leader="a", role="leader", members="a")
+        command, _ = repairs(survey_of(leader, answer("b", phase="detached")))["second_cluster"]
+        self.assertEqual(command, "storectl recover")
+
+    def test_moved_member_alone_is_not_told_to_recover(self):
+        survey = survey_of(moved := answer("a"))
+        self.assertEqual(repairs(survey)["no_quorum"][0], "storectl recover")
+        survey.probes[Address("new", 5432)] = Probe({}, node=moved)
+        survey.probes[ADDRESSES["a"]] = Probe({}, error=OSError("down"))
+        self.assertEqual(repairs(survey).keys(), {"member_unreachable", "addresses_changed"})
+        self.assertIsNone(repairs(survey)["addresses_changed"][0])
 
     def test_election_is_no_change_of_addresses(self):
         self.assertFalse(survey_of(answer("a"), answer("b")).is_renumbered)

@@ -2,6 +2,8 @@
 
 from enum import IntEnum
 
+SUPERUSER_HINT = "Connect as a superuser, for example with --certs certs/admin."
+
 
 class Exit(IntEnum):
     OK = 0

@@ -24,7 +24,8 @@ sub status
 	return ($exit, decode_json($out || '[]'));
 }
 
-# Wait for a finding.  Return the arguments of its repair, and the codes of all findings.
+# Wait for a finding.  Return the arguments of its repair, the codes of all findings, and the
+# arguments of the command with which its advice ends.
 sub await_code
 {
 	my ($code, @options) = @_;
@@ -38,14 +39,17 @@ sub await_code
 			return $found{$code};
 		});
 	my (undef, @words) = shellwords($found{$code}{command} // '');
-	return (\@words, [ sort keys %found ]);
+	my ($last) = ($found{$code}{advice} // '') =~ /.*: storectl (.*)/;
+	return (\@words, [ sort keys %found ], [ shellwords($last // '') ]);
 }
 
 # Return the members once the status succeeds.
 sub await_health
 {
+	my (@options) = @_;
+
 	return StoreCluster::poll('a healthy cluster',
-		sub { my ($exit, $members) = status(); return $exit eq '0' && $members });
+		sub { my ($exit, $members) = status(@options); return $exit eq '0' && $members });
 }
 
 # Run storectl, and kill it after the first statement that matches a pattern.

@@ -115,6 +115,8 @@ sql('b', q{SELECT store.remove_member('c')});
 health_warns('a', qr/"c" .* is not a member/, 'health warns of a missing voter');
 my $has_codes = sub { (storectl(@status))[1] =~ /^c .*\bremoved, .*member_not_voting\]$/m };
 ok(StoreCluster::poll('the codes', $has_codes), 'status shows the codes of a member and its own');
+fails([ @status, '--certs', "$top/certs/a" ], 4, qr/Connect as a superuser/,
+	'a monitoring role is told that it cannot run the repair');
 succeeds([ repair_of('c', 'missing voter'), '--yes' ], 'the hint brings back a missing voter');
 is_healthy('the repaired cluster is healthy');
 

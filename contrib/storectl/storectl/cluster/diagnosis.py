@@ -16,6 +16,7 @@ from psycopg2.extensions import make_dsn, parse_dsn
 from storectl.cluster.discovery import Node, Probe
 from storectl.cluster.member_list import SEED, Address
 from storectl.cluster.member_state import FORKED, GRANTS_DIFFER, Phase
+from storectl.cluster.operations import Operation
 from storectl.cluster.ping import Cause
 from storectl.cluster.survey import Survey
 from storectl.cluster_id import succeeds
@@ -114,6 +115,8 @@ class Diagnosis:
         # The members that an unfinished operation has yet to bring back.
         self.awaited = {n: at for each in survey.unfinished for n, at in each.members.items()}
         self.places = self.find_places()
+        # A recovery must reach the same servers as this survey.
+        self.recover = commands.here("recover")
         if survey.named and self.peers and survey.named[0] not in self.peers:
             commands.enter_at(survey.address_of(self.reference))
 
@@ -150,7 +153,7 @@ class Diagnosis:
     def findings(self) -> list[Finding]:
         found = [*self.certificates(), *self.unreachable(), *self.operations()]
         # An operation explains the other differences, and repairing those would work against it.
-        if any(operation.is_confirmed for operation in self.survey.unfinished):
+        if any(each.is_confirmed or each.is_orphaned for each in self.survey.unfinished):
             return found
         if conflicts := list(self.conflicts()):
             return found + conflicts
@@ -167,8 +170,28 @@ class Diagnosis:
                 advice = "If it is still running, wait for it instead."
             if operation.is_confirmed and operation.kind != "recovery":
                 advice += f" To give it up: {self.commands.here('recover', '--from', founder)}"
+            if operation.is_orphaned:
+                command, advice = self.new_start(operation)
             code = f"{operation.kind}_unfinished"
             yield Finding(founder, code, operation.message, command, advice=advice)
+
+    def new_start(self, operation: Operation) -> tuple[str | None, str]:
+        """Return the command and the advice for an operation whose founder has lost its data."""
+        again = f"begin the {operation.kind} again"
+        if operation.command:
+            again = f"run: {self.commands.here(*operation.command)}"
+        nodes = [n for n in self.survey.nodes if n.state.cluster_id]
+        if usable := [node for node in nodes if node.state.phase != Phase.REMOVED]:
+            kept = max(usable, key=self.survey.authority_of)
+            text = f'This gives it up, and keeps the data of "{kept.name}".'
+            if not any(each.has_founded for each in kept.operations):
+                text += f" Afterwards, {again}"
+            return self.commands.here("recover", "--from", kept.name), f"{operation.advice} {text}"
+        return None, (
+            f"{operation.advice} Only removed members have data; copy what you need from their"
+            ' tables. Then run "DROP EXTENSION store CASCADE" on every member, deploy an empty'
+            f" cluster, and {again}"
+        )
 
     def mirrors(self) -> Iterator[Finding]:
         advice = (
@@ -240,7 +263,7 @@ class Diagnosis:
 
     def conflicts(self) -> Iterator[Finding]:
         """Find histories between which only the operator can choose."""
-        recover, active = self.commands.here("recover"), self.survey.active
+        recover, active = self.recover, self.survey.active
         for node in self.survey.nodes:
             if node.state.problem(*FORKED):
                 message = "the histories of the members have forked"
@@ -268,7 +291,7 @@ class Diagnosis:
     def no_leader(self) -> Iterator[Finding]:
         voters = [name for name, member in self.members.items() if member["role"] == "voter"]
         present = [node.name for node in self.peers if node.name in voters]
-        recover, advice = self.commands.here("recover"), COMPARES
+        recover, advice = self.recover, COMPARES
         if any(place.node is None for place in self.places):
             advice = f"Do this only if the other members cannot be started. {COMPARES}"
         if self.survey.is_renumbered:
@@ -291,6 +314,13 @@ class Diagnosis:
             message = "no server that responds has joined a cluster"
             advice = "A new cluster forms when all its members run."
             yield Finding(self.reference.name, "cluster_not_formed", message, advice=advice)
+        elif not self.survey.bundle and any(map(self.survey.has_moved, self.peers)):
+            message = "no quorum is reachable, and a member that responds has a new address"
+            advice = (
+                "If the others have new addresses too, repeat this command with all of them, as in"
+                f' --dsn "host=A,B,C port=1,2,3". Only if they are lost, run: {recover}'
+            )
+            yield Finding(self.reference.name, "addresses_changed", message, advice=advice)
         elif not any(p.probe and p.probe.cause is Cause.STARTING for p in self.places):
             message = "no quorum is reachable"
             yield Finding(self.reference.name, "no_quorum", message, recover, advice=advice)
@@ -325,14 +355,15 @@ class Diagnosis:
                 message = f'"{name}" at {place.address} runs the former cluster {other}'
                 yield Finding(name, "former_cluster_running", message, advice="Stop its server.")
             elif is_surplus:
-                continue
+                if node.state.is_out and member is None:
+                    yield self.former_member(place, is_foreign=is_foreign)
             elif is_foreign:
                 message = f'"{name}" belongs to cluster {other}, not {self.cluster_id}'
                 advice = (
-                    f"This keeps cluster {self.cluster_id}, and discards the writes that only"
-                    f' "{name}" has. To compare the two first: {self.commands.here("recover")}'
+                    f'{COMPARES} To discard the writes that only "{name}" has, without comparing:'
+                    f" {self.admission(place)}"
                 )
-                yield Finding(name, "second_cluster", message, self.admission(place), None, advice)
+                yield Finding(name, "second_cluster", message, self.recover, None, advice)
             elif node.state.phase == Phase.STANDBY:
                 advice = "Promote it with pg_promote() to rebuild it, or stop it."
                 yield Finding(name, "member_is_standby", f'"{name}" is a standby', advice=advice)
@@ -341,12 +372,27 @@ class Diagnosis:
                 yield Finding(name, "member_starting", f'"{name}" is starting', advice=WAIT)
             else:
                 advice = "This discards its data." if other else "It may still join by itself."
+                if node.state.problem("join_required"):
+                    advice = "It does not join by itself."
                 if member is None:
                     advice += f" To do without it: {self.commands.here('member', 'remove', name)}"
-                message = f'"{name}" is not a voter: it is {node.state.role}'
+                role = node.state.phase if node.state.is_out else node.state.role
+                message = f'"{name}" is not a voter: it is {role}'
                 yield Finding(
                     name, "member_not_voting", message, self.admission(place), None, advice
                 )
+
+    def former_member(self, place: Place, *, is_foreign: bool) -> Finding:
+        """No member list has this server, so only the operator knows whether it is still wanted."""
+        advice = (
+            "To do without it, stop its server. To discard its data and make it a member again:"
+            f" {self.admission(place)}"
+        )
+        if is_foreign:
+            advice = f"First see which writes only it has: {self.recover} --dry-run. {advice}"
+        code = "second_cluster" if is_foreign else "member_not_voting"
+        message = f'"{place.name}" is not a member of cluster {self.cluster_id}'
+        return Finding(place.name, code, message, advice=advice)
 
     def faults_of(self, declared: dict[str, Address]) -> str:
         """Say how a member list differs from the cluster."""

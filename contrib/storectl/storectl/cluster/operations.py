@@ -71,6 +71,7 @@ class Operation:
     command: list[str] | None  # the words that finish it, if they are known
     is_confirmed: bool  # by the founder; any other record may be outdated
     has_founded: bool
+    is_orphaned: bool = False  # the founder has lost its data, so it cannot be finished
 
     @property
     def message(self) -> str:
@@ -78,6 +79,8 @@ class Operation:
 
     @property
     def advice(self) -> str:
+        if self.is_orphaned:
+            return f'It cannot be finished, because "{self.founder}" has lost its data since.'
         if not self.is_confirmed:
             return f'Start "{self.founder}", which knows how far it got.'
         return {

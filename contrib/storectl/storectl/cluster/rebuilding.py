@@ -33,7 +33,7 @@ def not_a_voter(source: Session, target: Session) -> str | None:
 def stop_other_cluster(source: Session, target: Session) -> None:
     """store.rejoin() refuses an active member of another cluster."""
     other = target.cluster_id()
-    if other in (None, source.cluster_id()):
+    if other in (None, source.cluster_id()) or state_of(target).is_out:
         return
     # Versions before 0.3 lack the function, and their hint is to call store.leave().
     if target.value("SELECT to_regprocedure('store.detach(uuid)')"):

@@ -21,7 +21,7 @@ from psycopg2.extensions import make_dsn
 from storectl.cluster import member_list, operations
 from storectl.cluster.member_state import Phase, settled_state_of, state_of
 from storectl.cluster.operations import RefoundingRecord
-from storectl.cluster.survey import check_unfinished
+from storectl.cluster.survey import Survey
 from storectl.database import Session, address_options, describe, is_unavailable
 from storectl.errors import CommandError, Exit
 from storectl.output import wait_for, warn
@@ -53,7 +53,8 @@ class Refounding:
         self, entry: Session, purpose: str, timeout: float = 600, arguments: Sequence[str] = ()
     ) -> None:
         """The arguments of a restore are recorded, so that "storectl status" can repeat them."""
-        check_unfinished(entry, lambda other: other.kind != operations.kind_of(purpose))
+        # A member that a recovery has rebuilt already has no record of it, so ask all of them.
+        Survey.around(entry).check_unfinished(lambda op: op.kind != operations.kind_of(purpose))
         self.arguments = list(arguments)
         self.purpose = purpose
         self.timeout = timeout

@@ -5,10 +5,12 @@ which operations are unfinished.  Commands take these conclusions from here, so 
 """
 
 from collections.abc import Callable, Iterable, Mapping
+from dataclasses import replace
 
 from storectl.cluster import member_list, operations
 from storectl.cluster.discovery import HOST_OPTIONS, Discovery, Node, Probe, split_hosts
 from storectl.cluster.member_list import Address
+from storectl.cluster.member_state import Phase
 from storectl.cluster.operations import Operation
 from storectl.cluster.ping import Cause
 from storectl.cluster_id import succeeds
@@ -193,16 +195,22 @@ class Survey:
 
     @property
     def unfinished(self) -> list[Operation]:
-        """The operations that their founder confirms, or that a silent founder might."""
-        answered = {
-            probe.node.name for probe in (*self.entries, *self.probes.values()) if probe.node
-        }
+        """The operations that their founder confirms, or cannot deny: it is silent or empty."""
+        answers = [probe.node for probe in (*self.entries, *self.probes.values()) if probe.node]
+        answered = {node.name for node in answers}
+        emptied = answered - {node.name for node in answers if node.state.phase != Phase.UNJOINED}
         found = {}
-        for operation in (each for node in self.nodes for each in node.operations):
-            founder = operation.founder
-            has_left = self.reference.state.has_leader and founder not in self.reference.members
-            if operation.is_confirmed or not (founder in answered or has_left):
-                found[operation.kind, founder] = operation
+        for node in self.nodes:
+            serves = self.reference.state.has_leader
+            for operation in node.operations:
+                founder = operation.founder
+                has_left = serves and founder not in self.reference.members
+                # Without its source, a recovery starts over from the members' data.
+                awaits_data = operation.kind != "recovery" and node.state.cluster_id and not serves
+                if operation.is_confirmed or not (founder in answered or has_left):
+                    found[operation.kind, founder] = operation
+                elif founder in emptied and awaits_data:
+                    found[operation.kind, founder] = replace(operation, is_orphaned=True)
         return [found[key] for key in sorted(found)]
 
     def check_unfinished(self, conflicts: Callable[[Operation], bool] = lambda _: False) -> None:

@@ -31,7 +31,7 @@ from storectl.cluster.member_state import FORKED, state_of
 from storectl.cluster.survey import Survey
 from storectl.cluster_id import succeeds
 from storectl.database import Login, Session
-from storectl.errors import CommandError, Exit
+from storectl.errors import SUPERUSER_HINT, CommandError, Exit
 from storectl.output import confirm, printable, progress, report, wait_for, warn
 from storectl.pki import issuing
 
@@ -72,7 +72,7 @@ class Change:
         self.survey = Survey.take(Login.of(options))
         entry = self.survey.entry()
         if not entry.session.is_superuser():
-            raise CommandError("changing members requires a superuser", "Use --certs certs/admin.")
+            raise CommandError("changing members requires a superuser", SUPERUSER_HINT)
         # The member would get the data that the operation is about to replace.
         self.survey.check_unfinished(lambda operation: admits and not operation.has_founded)
         self.bundle = bundle = self.survey.bundle
@@ -159,7 +159,10 @@ class Change:
             if self.options.certs is None:
                 raise
             return None
-        if (name := target.value("SHOW store.node_name")) != self.name and (name or member):
+        name = target.value("SHOW store.node_name")
+        if not name and member and target.has_extension():
+            name = state_of(target).name  # the server's default
+        if name != self.name and (name or member):
             raise CommandError(f'that server has store.node_name "{name}", not "{self.name}"')
         return target
 

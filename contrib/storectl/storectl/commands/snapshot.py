@@ -35,7 +35,7 @@ from storectl.cluster import recording
 from storectl.cluster.refounding import Refounding
 from storectl.cluster.survey import check_unfinished
 from storectl.database import Session, connect
-from storectl.errors import CommandError, Exit
+from storectl.errors import SUPERUSER_HINT, CommandError, Exit
 from storectl.output import Table, confirm, progress, report, warn
 
 # In the data directory.  Base backups skip files with this prefix.
@@ -254,7 +254,7 @@ def restore_all(options: Namespace) -> Exit:
     file = None if options.on_server else SnapshotFile.verify(options.file)
     session = connect(options)
     if not session.is_superuser():
-        raise CommandError("restoring requires a superuser", "Use --certs certs/admin.")
+        raise CommandError("restoring requires a superuser", SUPERUSER_HINT)
     file = file or peek_on_server(session, options.file)
     if file.prefix:
         raise CommandError(f"{file.path} has only one prefix", "Restore it with --prefix.")

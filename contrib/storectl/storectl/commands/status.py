@@ -21,7 +21,7 @@ from storectl.cluster.diagnosis import Commands, Diagnosis, Finding, Place
 from storectl.cluster.ping import Cause
 from storectl.cluster.survey import Survey
 from storectl.database import Login, Row, Session, learn_cluster_id
-from storectl.errors import CommandError, Exit
+from storectl.errors import SUPERUSER_HINT, CommandError, Exit
 from storectl.output import Table, printable, progress, report
 
 FIELDS = (
@@ -142,6 +142,8 @@ def run(options: Namespace) -> Exit:
     rows = [describe_place(place, survey, findings) for place in diagnosis.places]
     report(options, rows, Table().format([HEADER, *map(cells, rows)]))
     print_findings(findings)
+    if any(finding.command for finding in findings) and not survey.reference.session.is_superuser():
+        progress(f"hint: This role cannot run the repairs. {SUPERUSER_HINT}")
     health = {row["health"] for row in rows}
     if health == {"OK"} and not findings:
         if survey.bundle and survey.bundle.cluster_id is None:

@@ -26,8 +26,10 @@ def run(options: Namespace) -> Exit:
     check_unfinished(session)
     rows = session.run_long("verifying all members", "SELECT * FROM store.verify()")
     # A detached node compares itself with none of the others.
-    for name in {member["name"] for member in session.members()} - {row["member"] for row in rows}:
-        rows.append(dict.fromkeys((*COLUMNS, "agrees")) | {"member": name})
+    skipped = {member["name"] for member in session.members()} - {row["member"] for row in rows}
+    for name in skipped:
+        problem = "the server that was asked is not in service, and checks only itself"
+        rows.append(dict.fromkeys((*COLUMNS, "agrees")) | {"member": name, "problem": problem})
     rows.sort(key=lambda row: row["member"])
     for row in rows:
         row["verdict"] = VERDICTS[row["agrees"]]
@@ -35,7 +37,9 @@ def run(options: Namespace) -> Exit:
 
     if differing := [row["member"] for row in rows if row["agrees"] is False]:
         hint = 'See "Divergence and corruption" in the manual before you rebuild a member.'
-        if 2 * sum(bool(row["agrees"]) for row in rows) > len(rows):
+        if skipped:
+            hint = 'See "storectl status".'
+        elif 2 * sum(bool(row["agrees"]) for row in rows) > len(rows):
             hint = f'A majority agrees. Run "storectl member replace {differing[0]}".'
         raise CommandError(f"verification failed on {', '.join(differing)}", hint)
     if not rows or not all(row["agrees"] for row in rows):

@@ -11,7 +11,7 @@ from storectl.cluster.operations import ADVANCE_REVISIONS
 from storectl.cluster.refounding import Refounding
 from storectl.cluster.survey import check_unfinished
 from storectl.database import Session
-from storectl.errors import CommandError
+from storectl.errors import SUPERUSER_HINT, CommandError
 from storectl.etcd.client import Compacted
 from storectl.mirror.target import Target
 from storectl.output import confirm, warn
@@ -48,7 +48,7 @@ def is_superuser(target: Target) -> bool:
 def confirm_advance(target: Target, options: Namespace) -> None:
     if not is_superuser(target):
         message = "advancing the store's revisions requires a superuser"
-        raise CommandError(message, "Use --certs certs/admin.")
+        raise CommandError(message, SUPERUSER_HINT)
     text = "Advancing the store's revisions ends all watches and rebuilds the other members."
     if not target.session.value(KEEPS_HISTORY):
         text += " Until the extension is updated to 0.3, it discards the default history."

@@ -16,7 +16,7 @@ from storectl.cluster.ping import Cause
 from storectl.cluster.recovery import writes
 from storectl.cluster.survey import Survey
 from storectl.database import Login, Session, describe, is_unavailable
-from storectl.errors import CommandError, Exit
+from storectl.errors import SUPERUSER_HINT, CommandError, Exit
 from storectl.output import wait_for
 
 APPLICATION = "storectl recover"
@@ -88,7 +88,7 @@ class Inventory:
 
 def check_usable(node: Node) -> None:
     if not node.session.is_superuser():
-        raise CommandError("recovery requires a superuser", "Use --certs certs/admin.")
+        raise CommandError("recovery requires a superuser", SUPERUSER_HINT)
     if node.state.phase == Phase.STANDBY:
         hint = "When it has replayed the WAL that you want, call pg_promote() there. Or stop it."
         raise CommandError(f'"{node.name}" is a standby', hint, Exit.UNAVAILABLE)
