@@ -29,6 +29,7 @@ from storectl.cluster import (
 )
 from storectl.cluster.diagnosis import KINDS, Commands, Diagnosis
 from storectl.cluster.discovery import Discovery, Node, Probe
+from storectl.cluster.enrollment import Enrollment
 from storectl.cluster.member_list import Address
 from storectl.cluster.member_state import MemberState, Problem
 from storectl.cluster.operations import RecoveryRecord, RefoundingRecord
@@ -176,6 +177,21 @@ class Surveys(unittest.TestCase):
         leader = answer("a", NEW, leader="a", role="leader", members="a")
         command, _ = repairs(survey_of(leader, answer("b", phase="detached")))["second_cluster"]
         self.assertEqual(command, "storectl recover")
+
+    def test_member_lists_in_another_order(self):
+        nodes = [answer("a", leader="a", role="leader"), answer("b"), answer("c")]
+        self.assertEqual(repairs(survey_of(*nodes)), {})
+        nodes[1].declared = dict(reversed(ADDRESSES.items()))
+        command, _ = repairs(survey_of(*nodes))["member_list_outdated"]
+        self.assertEqual(command, "storectl member sync --from a")
+
+    def test_new_member_takes_the_order_of_the_member_list(self):
+        own, donor = (Mock(cluster_id=lambda: OLD, members=list) for _ in range(2))
+        own.value.return_value, donor.value.return_value = "a=a:1,b=b:1", "b=b:1,a=a:1"
+        job = Mock(session=own, donor=donor, bundle=Mock(member=Member("a", "a", 1, 2)))
+        with patch("storectl.cluster.member_list.declare") as declare:
+            Enrollment.update_member_list(job)
+        declare.assert_called_once_with(own, "b=b:1,a=a:1")
 
     def test_moved_member_alone_is_not_told_to_recover(self):
         survey = survey_of(moved := answer("a"))

@@ -419,7 +419,7 @@ class Diagnosis:
             return
         for node in self.peers:
             faults = self.faults_of(node.declared)
-            if not faults and set(node.declared.items()) != set(self.reference.declared.items()):
+            if not faults and list(node.declared.items()) != list(self.reference.declared.items()):
                 is_sound = not self.faults_of(self.reference.declared)
                 faults = "differs from the leader's" if is_sound else ""
             if faults:

@@ -173,7 +173,8 @@ class Enrollment:
         member = self.bundle.member
         entries = entries | member_list.actual(self.session)
         entries[member.name] = Address(member.host, member.port)
-        if entries != own:
+        # The order counts too, because the first entry founds a cluster.
+        if list(entries.items()) != list(own.items()):
             member_list.declare(self.session, member_list.unparse(entries))
 
     def obstacle(self) -> str | None:
