@@ -142,7 +142,9 @@ def run(options: Namespace) -> Exit:
     rows = [describe_place(place, survey, findings) for place in diagnosis.places]
     report(options, rows, Table().format([HEADER, *map(cells, rows)]))
     print_findings(findings)
-    if any(finding.command for finding in findings) and not survey.reference.session.is_superuser():
+    # The other commands work on files, and do not log in with this role.
+    logs_in = any(f.command and not f.host and f.kind != "certificate" for f in findings)
+    if logs_in and not survey.reference.session.is_superuser():
         progress(f"hint: This role cannot run the repairs. {SUPERUSER_HINT}")
     health = {row["health"] for row in rows}
     if health == {"OK"} and not findings:
