@@ -102,7 +102,7 @@ node_init()
 {
 	local n=$1 folder=$CLUSTER/node$1
 
-	"$BINDIR/initdb" -D "$folder" -U postgres -A trust -E UTF8 --locale=C.UTF-8 \
+	"$BINDIR/initdb" -D "$folder" -U postgres -A trust -k -E UTF8 --locale=C.UTF-8 \
 		-N >"$CLUSTER/node$n.log"
 	node_write_hba "$n"
 	cat >>"$folder/postgresql.conf" <<CONF

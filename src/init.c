@@ -11,12 +11,16 @@
  */
 #include "common/store.h"
 
+#include "cluster/damage_log.h"
 #include "ipc/answer_data.h"
 #include "ipc/applied_digests.h"
+#include "ipc/check_status.h"
+#include "ipc/damage.h"
 #include "ipc/end_session.h"
 #include "ipc/endpoint_status.h"
 #include "fmgr.h"
 #include "admin/hooks.h"
+#include "storage/checked_scan.h"
 #include "transport/socket_passing.h"
 #include "ipc/lease_clock.h"
 #include "ipc/lease_sightings.h"
@@ -59,7 +63,7 @@ static const SharedMemory *const memory[] = {
 	&listeners_memory, &copy_memory, &end_session_memory, &incarnation_memory,
 	&reserved_connections_memory, &resolver_memory, &tid_cache_memory, &range_counts_memory,
 	&lease_clock_memory, &lease_sightings_memory, &token_secret_memory, &endpoint_memory,
-	&recent_changes_memory, &callers_memory
+	&recent_changes_memory, &callers_memory, &check_status_memory, &damage_log_memory
 };
 
 static Size
@@ -134,6 +138,8 @@ _PG_init(void)
 	repeated_call_init();
 	filtered_write_init();
 	write_order_init();
+	damage_init();
+	checked_scan_init();
 	launcher_register();
 
 	prev_shmem_request_hook = shmem_request_hook;

@@ -21,10 +21,3 @@ COMMENT ON COLUMN store.problems.severity IS 'WARNING or CRITICAL';
 COMMENT ON COLUMN store.problems.members IS 'names of the members concerned, if any';
 COMMENT ON COLUMN store.problems.objects IS 'the roles, settings or other objects concerned';
 COMMENT ON COLUMN store.problems.message IS 'description for people; its wording can change';
-
-CREATE OR REPLACE FUNCTION store_internal.tables_are_intact()
-RETURNS boolean
-LANGUAGE C VOLATILE PARALLEL UNSAFE
-AS 'MODULE_PATHNAME', 'store_tables_are_intact';
-COMMENT ON FUNCTION store_internal.tables_are_intact IS
-	'whether the tables of this node match its applied log entries; needs no quorum';

@@ -25,6 +25,7 @@ FROM (VALUES
 		store_internal.check_mirror_gaps, store_internal.revision_since,
 		store_internal.check_revision, store_internal.transitions, store_internal.changed_fields'),
 	('reader', '0.3', 'EXECUTE ON ROUTINE', 'store.decode, store.read_access, store.channel'),
+	('reader', '0.4', 'EXECUTE ON ROUTINE', 'store.check_integrity'),
 
 	('read', '0.1', 'EXECUTE ON ROUTINE', 'store.get, store.list, store.list_page, store.export,
 		store.matches, store.wait_for, store.watch, store.diff'),
@@ -65,8 +66,9 @@ FROM (VALUES
 		store_internal.ask_members, store_internal.compare_members'),
 	('monitor', '0.3', 'SELECT ON', 'store.quotas'),
 	('monitor', '0.3', 'EXECUTE ON ROUTINE', 'store_internal.quotas'),
-	('monitor', '0.4', 'SELECT ON', 'store.problems'),
-	('monitor', '0.4', 'EXECUTE ON ROUTINE', 'store.member_state'),
+	('monitor', '0.4', 'SELECT ON', 'store.problems, store.integrity, store.damage_log'),
+	('monitor', '0.4', 'EXECUTE ON ROUTINE', 'store.member_state, store_internal.integrity_status,
+		store_internal.damage_cases'),
 
 	('admin', '0.1', 'EXECUTE ON ROUTINE', 'store.admit, store.compact, store.leave,
 		store.remove_member, store.promote, store.transfer_leadership, store.stat_reset,
@@ -86,7 +88,9 @@ FROM (VALUES
 		store_internal.raft_digest, store_internal.raft_bytes, store_internal.raft_client_urls'),
 	('peer', '0.2', 'EXECUTE ON ROUTINE', 'store.export_access, store_internal.raft_probe,
 		store_internal.raft_pledge, store_internal.raft_evict'),
-	('peer', '0.3', 'EXECUTE ON ROUTINE', 'store_internal.raft_meet, store_internal.raft_stored')
+	('peer', '0.3', 'EXECUTE ON ROUTINE', 'store_internal.raft_meet, store_internal.raft_stored'),
+	('peer', '0.4', 'EXECUTE ON ROUTINE', 'store.check_integrity,
+		store_internal.raft_approve_repair')
 ) AS row (profile, since, privilege, objects);
 COMMENT ON VIEW store_internal.privileges IS 'the privileges that store.grant_*() confer';
 

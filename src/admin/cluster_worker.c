@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * cluster_worker.c
- *	  The cluster worker, which joins a declared cluster and checks the other members.
+ *	  The cluster worker, which joins a cluster, repairs this member, and checks the others.
  *
  * The launcher starts it on demand.  It waits for other servers, which the raft
  * worker must not do.  For that reason it also does not lock the extension as the
@@ -18,6 +18,7 @@
 #include "admin/member_check.h"
 #include "admin/own_node.h"
 #include "admin/probe.h"
+#include "admin/repair.h"
 #include "admin/rivals.h"
 #include "cluster/reserved_connections.h"
 #include "cluster/standing.h"
@@ -59,7 +60,7 @@ try_joining(MemoryContext context)
 		worker_check();
 		node = cluster_await_running();
 		if (node->unjoined)
-			bootstrap_enter(node, NULL);
+			bootstrap_enter(node, repair_contact(node));
 		worker_commit();
 		status_clear_problem(WORKER_CLUSTER);
 	}
@@ -103,12 +104,15 @@ store_cluster_main(Datum arg)
 
 	worker_connect(WORKER_CLUSTER, "local");
 	worker_enter_epoch();
+	repair_tend();
+	worker_check();
 	while (standing_joins_by_itself())
 	{
 		try_joining(context);
 		pause_ms = Min(pause_ms + RETRY_STEP_MS, MAX_RETRY_MS);
 		worker_sleep(pause_ms);
 		worker_check();
+		repair_tend();
 	}
 	check_cluster();
 	proc_exit(0);

@@ -34,6 +34,7 @@
 #include "resource/owners.h"
 #include "resource/resource.h"
 #include "resource/schema.h"
+#include "storage/integrity.h"
 #include "storage/row_policy.h"
 #include "storage/table_writer.h"
 #include "utils/acl.h"
@@ -125,14 +126,7 @@ store_export(PG_FUNCTION_ARGS)
 	snapshot = api_snapshot_at(0, &position);
 	check_sees_all("resources", snapshot);
 	check_sees_all("keys", snapshot);
-
-	/* No error, because this is the way to salvage the rest. */
-	if (state_machine_tables_digest(snapshot) != position.digest)
-		ereport(WARNING,
-				(errcode(ERRCODE_DATA_CORRUPTED),
-				 errmsg("objects or keys may be missing or altered in this export"),
-				 errdetail("The tables of this member do not match its applied log entries."),
-				 errhint("Export from another member, and call store.verify().")));
+	integrity_require(PART_STATE, snapshot, "export the data of", "Export from another member.");
 	owner_enter(&scope);
 	api_return_query(fcinfo, all_resources, &none, snapshot);
 	api_return_query(fcinfo, all_keys, &none, snapshot);

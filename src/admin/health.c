@@ -22,6 +22,7 @@
 
 #include "access/xlog.h"
 #include "admin/history_health.h"
+#include "admin/integrity_status.h"
 #include "api/row_builder.h"
 #include "admin/status.h"
 #include "common/clock.h"
@@ -251,6 +252,7 @@ judge(const StatusReading *reading)
 	Health		health = judge_service(reading);
 
 	problem_list_add(&health.notes, row_security_gaps_report());
+	health.notes = list_concat(health.notes, integrity_status_problems());
 
 	/* The tables of a node that does not serve may be stale or unreadable. */
 	if (severity_of(&health) == SEVERITY_CRITICAL)
@@ -325,7 +327,10 @@ store_health(PG_FUNCTION_ARGS)
 	Row			row = {0};
 
 	row_put_text(&row, severity_name(severity));
-	row_put_text(&row,
-				 severity == SEVERITY_OK ? describe_role(&reading->node) : summarize(&health));
+	if (severity != SEVERITY_OK)
+		row_put_text(&row, summarize(&health));
+	else
+		row_put_text(&row, psprintf("%s%s", describe_role(&reading->node),
+									integrity_status_describe()));
 	return row_return(fcinfo, &row);
 }

@@ -17,11 +17,13 @@
 #include "common/clock.h"
 #include "common/compat.h"
 #include "common/subtransaction.h"
+#include "ipc/damage.h"
 #include "ipc/raft_queue.h"
 #include "ipc/request.h"
 #include "ipc/node_status.h"
 #include "replication/detach_reason.h"
 #include "storage/backup_file.h"
+#include "storage/integrity.h"
 #include "storage/row_policy.h"
 #include "utils/builtins.h"
 #include "utils/uuid.h"
@@ -73,6 +75,9 @@ store_keep_identity(PG_FUNCTION_ARGS)
 {
 	policy_check_superuser("store.keep_identity()");
 	api_check_write("store.keep_identity()");
+	if (damage_is_reported(DAMAGE_DATA))
+		integrity_require(ALL_PARTS, NULL, "keep the identity of",
+						  "If only indexes are corrupt, REINDEX them. Otherwise, call store.rejoin() to rebuild this member.");
 	(void) recover_decide(RECOVER_KEEP_IDENTITY, NULL);
 	ereport(WARNING,
 			(errmsg("this node resumes with its previous identity"),
@@ -98,12 +103,21 @@ new_cluster(RecoverVerb verb, const pg_uuid_t *cluster_id)
 	PG_RETURN_INT64((int64) answer.index);
 }
 
+/* All members of the new cluster will get their data from this one. */
+static void
+check_founder(void)
+{
+	rivals_check_recovery();
+	integrity_require(PART_STATE | PART_HISTORY, NULL, "create a new cluster from",
+					  "Use another member, or restore a backup. To continue with what is left of this one, call store.detach() and store.force_new_cluster().");
+}
+
 Datum
 store_restore_as_new_cluster(PG_FUNCTION_ARGS)
 {
 	policy_check_superuser("store.restore_as_new_cluster()");
 	api_check_write("store.restore_as_new_cluster()");
-	rivals_check_recovery();
+	check_founder();
 	return new_cluster(RECOVER_AS_NEW_CLUSTER, NULL);
 }
 
@@ -183,6 +197,6 @@ store_recover_without_quorum(PG_FUNCTION_ARGS)
 				 errmsg("argument \"cluster_id\" must not be null"),
 				 errhint("Pass cluster_id of store.status to confirm which cluster is abandoned.")));
 	api_check_write("store.recover_without_quorum()");
-	rivals_check_recovery();
+	check_founder();
 	return new_cluster(RECOVER_WITHOUT_QUORUM, PG_GETARG_UUID_P(0));
 }

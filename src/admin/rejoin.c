@@ -79,6 +79,15 @@ drain_requests(void)
 	}
 }
 
+void
+rejoin_discard(const NodeStatus *node, const char *name, const Probe *contact)
+{
+	bootstrap_evict_self(node, name, contact);
+	ereport(NOTICE, (errmsg("the cluster has a quorum without this node; discarding local data")));
+	drain_requests();
+	(void) recover_decide(RECOVER_RESET, NULL);
+}
+
 static void
 leave_and_reset(const NodeStatus *node, const char *conninfo)
 {
@@ -90,10 +99,7 @@ leave_and_reset(const NodeStatus *node, const char *conninfo)
 		rivals_check_discarding(node, contact->leader);
 
 	/* A detached node with a new name is a clone, which must leave its original alone. */
-	bootstrap_evict_self(node, takes_part(node) ? node->name : settings_node_name(), contact);
-	ereport(NOTICE, (errmsg("the cluster has a quorum without this node; discarding local data")));
-	drain_requests();
-	(void) recover_decide(RECOVER_RESET, NULL);
+	rejoin_discard(node, takes_part(node) ? node->name : settings_node_name(), contact);
 }
 
 /* Take the next step.  Returns NULL, or an error after which to try again. */

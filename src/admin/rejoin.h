@@ -11,8 +11,12 @@
 #define STORE_REJOIN_H
 
 #include "common/store.h"
+#include "admin/probe.h"
 
 /* Do the work of store.rejoin(); conninfo may be NULL. */
 extern void rejoin(const char *conninfo);
+
+/* Have the leader remove the member of this name, and then discard the data of this node. */
+extern void rejoin_discard(const NodeStatus *node, const char *name, const Probe *contact);
 
 #endif							/* STORE_REJOIN_H */

@@ -449,15 +449,37 @@ rivals_check_recovery(void)
 	}
 }
 
+static Meeting
+meet_leader(const NodeStatus *node, const char *leader)
+{
+	Member	   *member = palloc0(sizeof(Member));
+
+	strlcpy(member->conninfo, leader, sizeof(member->conninfo));
+	return meet(node, member, false);
+}
+
+bool
+rivals_leader_has_all_writes(const NodeStatus *node, const char *leader)
+{
+	Meeting		other = meet_leader(node, leader);
+
+	return other.is_compared && other.ours.write_digest != NULL &&
+		other.theirs.asked_digest != NULL &&
+		strcmp(other.ours.write_digest, other.theirs.asked_digest) == 0;
+}
+
+bool
+rivals_leader_lacks_write(const NodeStatus *node, const char *leader)
+{
+	Meeting		other = meet_leader(node, leader);
+
+	return other.is_compared && log_position_lacks_write(&other.theirs, &other.ours);
+}
+
 void
 rivals_check_discarding(const NodeStatus *node, const char *leader)
 {
-	Member		member = {0};
-	Meeting		other;
-
-	strlcpy(member.conninfo, leader, sizeof(member.conninfo));
-	other = meet(node, &member, false);
-	if (other.is_compared && log_position_lacks_write(&other.theirs, &other.ours))
+	if (rivals_leader_lacks_write(node, leader))
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("cannot rejoin: the history of this node has forked from that of its cluster"),

@@ -27,4 +27,11 @@ extern void rivals_check_recovery(void);
 /* Raise an error if this node has applied writes that the leader at that address lacks. */
 extern void rivals_check_discarding(const NodeStatus *node, const char *leader);
 
+/*
+ * Tell whether the logs prove that the leader lacks a write that this node has applied, or that it
+ * has them all.  They may prove neither.
+ */
+extern bool rivals_leader_lacks_write(const NodeStatus *node, const char *leader);
+extern bool rivals_leader_has_all_writes(const NodeStatus *node, const char *leader);
+
 #endif							/* STORE_RIVALS_H */

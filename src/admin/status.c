@@ -19,6 +19,7 @@
 #include "common/compat.h"
 #include "common/release.h"
 #include "funcapi.h"
+#include "ipc/damage.h"
 #include "ipc/endpoint_status.h"
 #include "ipc/node_status.h"
 #include "utils/builtins.h"
@@ -125,11 +126,18 @@ api_problems(const StatusReading *reading)
 {
 	static const int later_sources[] = {
 		PROBLEM_DISK, WORKER_APPLY, WORKER_NOTIFY, PROBLEM_QUEUE, WORKER_COPY, PROBLEM_DIVERGENCE,
-		PROBLEM_BLOAT, WORKER_ETCD
+		PROBLEM_BLOAT, WORKER_ETCD, WORKER_CHECK
 	};
 	List	   *const *published = reading->problems;
 	List	   *problems = list_concat_copy(published[PROBLEM_FORK], published[WORKER_RAFT]);
 
+	if (damage_is_reported(DAMAGE_DATA) && !problem_list_include(problems, HEALTH_DATA_DAMAGED))
+		problems = list_concat(problems, published[PROBLEM_DAMAGE]);
+	if (pg_atomic_read_u32(&progress->may_need_repair))
+		problems = list_concat(problems, published[PROBLEM_REPAIR]);
+	else if (standing_published() != STANDING_JOINED && damage_log_is_repairing())
+		problem_list_add_message(&problems, HEALTH_REPAIRING,
+								 "this node is being repaired from the other members");
 	if (standing_joins_by_itself())
 		problems = list_concat(problems, published[WORKER_CLUSTER]);
 	else

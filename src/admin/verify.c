@@ -24,20 +24,22 @@
 #include "access/xact.h"
 #include "admin/own_node.h"
 #include "admin/status.h"
+#include "admin/verify.h"
 #include "api/row_builder.h"
 #include "common/clock.h"
 #include "common/compat.h"
 #include "funcapi.h"
 #include "ipc/applied_digests.h"
+#include "ipc/damage.h"
 #include "ipc/node_status.h"
 #include "lib/stringinfo.h"
 #include "miscadmin.h"
 #include "resource/hash.h"
-#include "resource/owners.h"
-#include "resource/resource.h"
 #include "storage/event_history.h"
 #include "storage/history_check.h"
+#include "storage/integrity.h"
 #include "storage/key_store.h"
+#include "storage/resource_row.h"
 #include "storage/row_policy.h"
 #include "storage/segment_ring.h"
 #include "storage/table_writer.h"
@@ -48,12 +50,15 @@
 #include "utils/resowner.h"
 #include "utils/snapmgr.h"
 
-STORE_FUNCTION(store_tables_are_intact);
 STORE_FUNCTION(store_verify);
 STORE_FUNCTION(store_raft_digest);
 
 /* Longest silence of a member that computes; it says how far it is before. */
 #define PATIENCE_MS		60000
+
+/* From this protocol version on, all members have store.check_integrity(). */
+#define CHECK_VERSION	4
+#define FINDING_QUERY	"(SELECT problem FROM store.check_integrity() LIMIT 1)"
 
 /* ------------------------------------------------------------------------
  * The tables of this node
@@ -77,11 +82,6 @@ typedef struct TableDigests
 
 /* How often it is told how far it is. */
 #define TELL_MS		2000
-
-/* Columns of store.resources. */
-#define RESOURCES_OBJECT	5
-#define RESOURCES_LABELS	10
-#define RESOURCES_OWNERS	12
 
 typedef struct Reading
 {
@@ -129,50 +129,12 @@ read_table(Oid table, Reading *reading, RowReader read_row)
 	table_reader_close(&reader);
 }
 
-static bool
-is_equal(Datum value, bool isnull, const char *string)
-{
-	if (isnull || string == NULL)
-		return isnull && string == NULL;
-	return strcmp(TextDatumGetCString(value), string) == 0;
-}
-
-static bool
-is_same(Datum value, bool isnull, const Jsonb *wanted)
-{
-	Jsonb	   *stored;
-
-	if (isnull || wanted == NULL)
-		return isnull && wanted == NULL;
-	stored = DatumGetJsonbP(value);
-	return VARSIZE(stored) == VARSIZE(wanted) && memcmp(stored, wanted, VARSIZE(wanted)) == 0;
-}
-
-/* Tell whether the columns of a resource fit its object, which has all of this, too. */
-static bool
-fits_object(const Datum *values, const bool *isnull)
-{
-	Jsonb	   *object = DatumGetJsonbP(values[RESOURCES_OBJECT]);
-	ResourceKey key;
-	ObjectError error;
-
-	if (!object_identify(object, &key, &error))
-		return false;
-	return is_equal(values[0], isnull[0], key.api_group) &&
-		is_equal(values[1], isnull[1], key.version) &&
-		is_equal(values[2], isnull[2], key.kind) &&
-		is_equal(values[3], isnull[3], key.namespace) &&
-		is_equal(values[4], isnull[4], key.name) &&
-		is_same(values[RESOURCES_LABELS], isnull[RESOURCES_LABELS], object_labels(object)) &&
-		is_same(values[RESOURCES_OWNERS], isnull[RESOURCES_OWNERS], object_owners(object));
-}
-
 static void
 read_resource(Reading *reading, TupleDesc desc, Datum *values, bool *isnull)
 {
 	reading->digests->n_resources++;
 	reading->digests->resources += state_machine_row_digest(values, isnull);
-	if (!fits_object(values, isnull))
+	if (!resource_row_fits_object(values, isnull))
 		reading->digests->n_misfits++;
 }
 
@@ -275,6 +237,8 @@ digest_tables(uint64 index, uint64 floor, TableDigests *digests)
 		history_find_gap(reading.snapshot, Max(floor, position.floor), tell, &reading) != NULL;
 	UnregisterSnapshot(reading.snapshot);
 
+	if (!digests->adds_up || digests->has_gap || digests->n_misfits > 0)
+		damage_suspect();
 	digests->chain = link.chain;
 	digests->resources += link.digest - position.digest;
 }
@@ -306,27 +270,13 @@ store_raft_digest(PG_FUNCTION_ARGS)
 	return row_return(fcinfo, &row);
 }
 
-/* Check this node alone, which needs no quorum. */
-Datum
-store_tables_are_intact(PG_FUNCTION_ARGS)
-{
-	TableDigests digests;
-
-	policy_check_superuser("store_internal.tables_are_intact()");
-	if (!status_is_removed())
-		api_check_member("store_internal.tables_are_intact()");
-	(void) cluster_await_running();
-	digest_tables(pg_atomic_read_u64(&progress->applied_index),
-				  pg_atomic_read_u64(&progress->floor), &digests);
-	PG_RETURN_BOOL(digests.adds_up && !digests.has_gap && digests.n_misfits == 0);
-}
-
 typedef struct Verdict
 {
 	const char *name;
 	PeerSession *session;		/* while it computes */
 	bool		answered;
 	TableDigests digests;
+	const char *finding;		/* the first of its integrity check, or NULL */
 	StringInfoData problem;		/* empty: none */
 } Verdict;
 
@@ -335,6 +285,8 @@ typedef struct Verification
 	NodeStatus *node;
 	uint64		index;
 	uint64		floor;
+	bool		is_thorough;	/* the members also run the integrity check */
+	const char *excluded;		/* a member that is not asked, or NULL */
 	uint32		n_verdicts;
 	Verdict		verdicts[RAFT_MAX_MEMBERS];
 } Verification;
@@ -383,8 +335,10 @@ begin_peer(Verdict *verdict, const Member *member, const Verification *verificat
 		(void) peer_query(verdict->session, "SET client_connection_check_interval = 2000",
 						  0, NULL);
 		peer_send(verdict->session,
-				  "SELECT chain, resources_digest, events_digest, resources, events, misfits,"
-				  " adds_up FROM store_internal.raft_digest($1, $2)", 2, params);
+				  psprintf("SELECT chain, resources_digest, events_digest, resources, events,"
+						   " misfits, adds_up, %s FROM store_internal.raft_digest($1, $2)",
+						   verification->is_thorough && status_version() >= CHECK_VERSION ?
+						   FINDING_QUERY : "NULL"), 2, params);
 	}
 	PG_CATCH();
 	{
@@ -421,6 +375,7 @@ end_peer(Verdict *verdict)
 		digests->n_events = number(rows, 4);
 		digests->n_misfits = number(rows, 5);
 		digests->adds_up = strcmp(peer_text(rows, 6), "t") == 0;
+		verdict->finding = peer_value(rows, 7);
 		verdict->answered = true;
 	}
 	PG_CATCH();
@@ -442,6 +397,12 @@ compute_own(Verdict *verdict, const Verification *verification)
 	PG_TRY();
 	{
 		digest_tables(verification->index, verification->floor, &verdict->digests);
+		if (verification->is_thorough)
+		{
+			List	   *findings = integrity_check(&(IntegrityCheck) {ALL_PARTS});
+
+			verdict->finding = findings != NIL ? ((Finding *) linitial(findings))->message : NULL;
+		}
 		verdict->answered = true;
 		ReleaseCurrentSubTransaction();
 	}
@@ -468,6 +429,8 @@ ask_members(Verification *verification)
 
 		/* a node that is out of the cluster is compared with none */
 		if (member->id != node->node_id && (node->detached || node->removed))
+			continue;
+		if (verification->excluded != NULL && strcmp(member->name, verification->excluded) == 0)
 			continue;
 		initStringInfo(&verdict->problem);
 		verdict->name = member->name;
@@ -590,6 +553,8 @@ judge(Verification *verification)
 			add_problem(verdict, psprintf(UINT64_FORMAT " of its resources have columns that do "
 														"not match their object",
 										  verdict->digests.n_misfits));
+		if (verdict->finding != NULL && verdict->problem.len == 0)
+			add_problem(verdict, verdict->finding);
 	}
 	compare(verification, offsetof(TableDigests, chain),
 			"its applied log entries or their results differ from the majority's",
@@ -620,14 +585,9 @@ put_verdict(FunctionCallInfo fcinfo, const Verification *verification, const Ver
 	row_store(fcinfo, &row);
 }
 
-Datum
-store_verify(PG_FUNCTION_ARGS)
+static void
+verify(Verification *verification)
 {
-	Verification *verification = palloc0(sizeof(Verification));
-
-	policy_check_admin("store.verify()");
-	api_check_member("store.verify()");
-	InitMaterializedSRF(fcinfo, 0);
 	verification->node = cluster_await_running();
 	if (!verification->node->detached)
 		(void) api_barrier();
@@ -636,6 +596,39 @@ store_verify(PG_FUNCTION_ARGS)
 
 	ask_all(verification);
 	judge(verification);
+}
+
+uint32
+verify_count_sound_voters(const char *excluded, StringInfo problems)
+{
+	Verification *verification = palloc0(sizeof(Verification));
+	uint32		n_sound = 0;
+
+	verification->excluded = excluded;
+	verify(verification);
+	for (uint32 i = 0; i < verification->n_verdicts; i++)
+	{
+		const Verdict *verdict = &verification->verdicts[i];
+
+		if (!verdict->answered || verdict->problem.len > 0)
+			appendStringInfo(problems, "; \"%s\": %.*s", verdict->name,
+							 (int) strcspn(verdict->problem.data, "\n"), verdict->problem.data);
+		else if (cluster_find(verification->node, 0, verdict->name)->member.role == RAFT_VOTER)
+			n_sound++;
+	}
+	return n_sound;
+}
+
+Datum
+store_verify(PG_FUNCTION_ARGS)
+{
+	Verification *verification = palloc0(sizeof(Verification));
+
+	policy_check_admin("store.verify()");
+	api_check_member("store.verify()");
+	InitMaterializedSRF(fcinfo, 0);
+	verification->is_thorough = true;
+	verify(verification);
 	for (uint32 i = 0; i < verification->n_verdicts; i++)
 	{
 		if (verification->node->detached && verification->verdicts[i].answered)

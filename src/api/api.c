@@ -17,6 +17,7 @@
 #include "common/compat.h"
 #include "executor/spi.h"
 #include "executor/tstoreReceiver.h"
+#include "ipc/damage.h"
 #include "miscadmin.h"
 #include "nodes/params.h"
 #include "ipc/read_index.h"
@@ -216,6 +217,12 @@ api_check_serving(void)
 				 errmsg("this node has not joined a cluster"),
 				 errdetail("Nothing was read or written."),
 				 errhint("Use another member. See store.status for what this node is waiting for.")));
+	if (damage_is_reported(DAMAGE_DATA))
+		ereport(ERROR,
+				(errcode(ERRCODE_STORE_UNAVAILABLE),
+				 errmsg("this node has stopped serving, because its data is corrupt"),
+				 errdetail("Nothing was read or written."),
+				 errhint("Use another member. store.problems shows how this one is repaired.")));
 	if (has_diverged())
 		ereport(ERROR,
 				(errcode(ERRCODE_STORE_UNAVAILABLE),

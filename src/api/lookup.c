@@ -24,6 +24,7 @@
 #include "common/compat.h"
 #include "executor/tuptable.h"
 #include "miscadmin.h"
+#include "storage/checked_scan.h"
 #include "storage/tid_cache.h"
 #include "storage/row_lookup.h"
 #include "storage/state_machine.h"
@@ -88,7 +89,7 @@ begin_scan(Relation rel, Relation index, const ResourceKey *key, int n_keys)
 	state_machine_key(key, values, isnull);
 	table_equal_keys(index, n_keys, values, isnull, keys);
 	PushActiveSnapshot(GetLatestSnapshot());
-	scan = index_beginscan(rel, index, GetActiveSnapshot(), NULL, n_keys, 0);
+	scan = checked_scan_begin(rel, index, GetActiveSnapshot(), n_keys);
 	index_rescan(scan, keys, n_keys, NULL, 0);
 	return scan;
 }
@@ -193,7 +194,7 @@ api_scan(const ResourceKey *key, Tuplestorestate *store, TupleDesc desc)
 		TupleTableSlot *slot = table_slot_create(rel, NULL);
 		IndexScanDesc scan = begin_scan(rel, index, key, N_KIND_KEYS + (key->namespace != NULL));
 
-		while (index_getnext_slot(scan, ForwardScanDirection, slot))
+		while (checked_scan_next(scan, ForwardScanDirection, slot))
 		{
 			bool		isnull;
 			Datum		object = slot_getattr(slot, OBJECT_COLUMN, &isnull);

@@ -46,6 +46,7 @@
 #include "resource/resource.h"
 #include "ipc/node_status.h"
 #include "ipc/read_index.h"
+#include "storage/checked_scan.h"
 #include "storage/event_history.h"
 #include "storage/history_jump.h"
 #include "storage/row_policy.h"
@@ -499,6 +500,7 @@ run_query(WatchQuery *query, const WatchRequest *request, uint64 after,
 	set_text_argument(arguments, 6, request->origin);
 
 	level = api_open_queries();
+	checked_scan_prefer();
 	if (query->plan == NULL)
 	{
 		query->plan = SPI_prepare_cursor(query->text, N_ARGUMENTS, types,

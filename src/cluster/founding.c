@@ -16,10 +16,11 @@
 #include "fmgr.h"
 #include "cluster/server_identity.h"
 #include "cluster/standing.h"
+#include "ipc/damage.h"
 #include "storage/backup_file.h"
 #include "storage/cluster_data.h"
-#include "storage/history_check.h"
 #include "storage/history_jump.h"
+#include "storage/integrity.h"
 #include "storage/state_machine.h"
 #include "storage/state_copy.h"
 #include "ipc/request.h"
@@ -40,7 +41,7 @@
  */
 #define INDEX_JUMP		UINT64CONST(1000000000)
 
-/* An apply worker that misses entries and gets no further for so long never will. */
+/* An apply worker that has met damage and gets no further for so long never will. */
 #define GIVE_UP_MS		3000
 
 static struct
@@ -122,31 +123,82 @@ find_last_revision(const FormerMember *former)
 }
 
 /* ------------------------------------------------------------------------
- * The history
+ * What is intact
  * ------------------------------------------------------------------------
  */
 
 static void
-check_indexes(void *arg)
+note_progress(void *arg)
 {
-	history_check_indexes(&founding.request);
+	request_note_progress(&founding.request);
 }
 
 static void
-rebuild_indexes(void *arg)
+check_tables(void *findings)
 {
-	history_rebuild_indexes(&founding.request);
+	IntegrityCheck check = {PART_STATE | PART_HISTORY, NULL, note_progress};
+
+	*(List **) findings = integrity_check(&check);
 }
 
 static void
-check_history(void *arg)
+reindex(void *table)
+{
+	table_reindex(table_oid(table));
+	note_progress(NULL);
+}
+
+/*
+ * Return the damage that rebuilding the indexes does not remove.  The index entries of lost rows
+ * would lead to missing pages, or to the rows that reuse them.
+ */
+static List *
+salvage_tables(void)
+{
+	List	   *findings = NIL;
+	List	   *tables;
+	MemoryContext context = CurrentMemoryContext;
+
+	(void) worker_try("checking the tables", check_tables, &findings);
+	if (findings == NIL)
+		return NIL;
+	ereport(LOG,
+			(errmsg("rebuilding the indexes of the store: %s",
+					((Finding *) linitial(findings))->message)));
+	worker_begin("listing the tables");
+	MemoryContextSwitchTo(context);
+	tables = shape_tables();
+	worker_commit();
+	foreach_ptr(char, table, tables)
+	{
+		if (shape_part(table) != PART_LOG)
+			(void) worker_try("rebuilding the indexes", reindex, table);
+	}
+	(void) worker_try("checking the tables", check_tables, &findings);
+	return findings;
+}
+
+static const char *
+damage_of(const List *findings, TablePart part)
+{
+	foreach_ptr(Finding, finding, findings)
+	{
+		if (finding->part == part)
+			return finding->message;
+	}
+	return NULL;
+}
+
+static void
+locate_history(void *arg)
 {
 	AppliedPosition position = state_machine_position(GetActiveSnapshot());
 
-	/* Corrupt states prove nothing about the events, which may be all that is left of them. */
-	uint64		floor = founding.is_lossy ? position.index : position.floor;
-
-	history_check_rows(floor, position.index, &founding.request);
+	if (state_machine_last_event() > position.index ||
+		table_query_number("SELECT pg_catalog.max(revision) FROM store.key_events") > position.index)
+		ereport(ERROR,
+				(errcode(ERRCODE_DATA_CORRUPTED),
+				 errmsg("the history goes beyond the applied index")));
 	founding.kept = (KeptHistory) {position.index, {position.floor, DT_NOEND}};
 }
 
@@ -160,17 +212,12 @@ describe_history(void *arg)
 
 /* Keep the history if it is intact.  Returns the damage, or NULL. */
 static const char *
-keep_history(void)
+keep_history(const List *findings)
 {
-	const char *damage = worker_try("checking the indexes of the history", check_indexes, NULL);
+	const char *damage = damage_of(findings, PART_HISTORY);
 
-	if (damage != NULL)
-	{
-		ereport(LOG, (errmsg("rebuilding the indexes of the history: %s", damage)));
-		damage = worker_try("rebuilding the indexes of the history", rebuild_indexes, NULL);
-	}
 	if (damage == NULL)
-		damage = worker_try("checking the history", check_history, NULL);
+		damage = worker_try("finding the end of the history", locate_history, NULL);
 
 	/* If the log is corrupt, the events alone tell when the history begins. */
 	if (damage == NULL)
@@ -296,44 +343,6 @@ add_history_loss(char *loss, const char *damage)
 }
 
 /* The new cluster gets a new digest, so nothing later would notice missing rows. */
-static void
-check_digest(void *arg)
-{
-	AppliedPosition position = state_machine_position(GetActiveSnapshot());
-
-	*(bool *) arg = position.index != 0 &&
-		position.digest != state_machine_tables_digest(GetActiveSnapshot());
-}
-
-/* The index entries of lost rows would lead to missing pages, or to the rows that reuse them. */
-static void
-rebuild_state_indexes(void *arg)
-{
-	static const char *const tables[] = {"resources", "keys", "leases"};
-
-	for (int i = 0; i < lengthof(tables); i++)
-	{
-		table_reindex(table_oid(tables[i]));
-		request_note_progress(&founding.request);
-	}
-	if (cluster_data_exists())
-		table_reindex(table_oid("cluster_data"));
-}
-
-/* Tell whether rows are known to be missing or altered, and make the rest usable. */
-static bool
-salvage_state(void)
-{
-	bool		is_corrupt = false;
-	const char *problem = worker_try("checking the resources", check_digest, &is_corrupt);
-
-	if (is_corrupt || problem != NULL)
-		(void) worker_try("rebuilding the indexes", rebuild_state_indexes, NULL);
-	if (problem != NULL)
-		(void) worker_try("checking the resources", check_digest, &is_corrupt);
-	return is_corrupt;
-}
-
 static char *
 add_corruption(char *loss)
 {
@@ -355,8 +364,10 @@ found_cluster(const FormerMember *former, uint64 applied)
 	founding.kept = (KeptHistory) {0};
 	if (founding.snapshot[0] == '\0')
 	{
-		founding.is_lossy = is_corrupt = salvage_state();
-		history_damage = keep_history();
+		List	   *findings = salvage_tables();
+
+		is_corrupt = damage_of(findings, PART_STATE) != NULL;
+		history_damage = keep_history(findings);
 	}
 	founding.is_lossy = is_corrupt || history_damage != NULL;
 	worker_begin("founding a new cluster");
@@ -434,18 +445,16 @@ founding_begin(const QueuedRecord *record)
 static bool
 is_applied(uint64 last_index, uint64 applied)
 {
-	Loss		lost = (Loss) pg_atomic_read_u32(&progress->lost);
 	uint64		now_ms = monotonic_ms();
 
-	/* Without its tables the apply worker does nothing. */
-	if (applied >= last_index || lost == LOST_ROWS)
+	if (applied >= last_index)
 		return true;
 	if (pg_atomic_read_u64(&progress->commit_index) < last_index)
 	{
 		pg_atomic_write_u64(&progress->commit_index, last_index);
 		status_wake(WORKER_APPLY);
 	}
-	if (applied != founding.applied || lost == LOST_NOTHING)
+	if (applied != founding.applied || !damage_is_reported(DAMAGE_ANY))
 		founding.moved_ms = now_ms;
 	founding.applied = applied;
 	return now_ms - founding.moved_ms > GIVE_UP_MS;

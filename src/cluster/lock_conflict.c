@@ -81,7 +81,7 @@ was_canceled(int pid, uint64 now_ms)
 	return false;
 }
 
-/* Tell whether a process is a worker, or sends a copy, which has to be. */
+/* Tell whether a process is a worker, or sends a copy, which has to be.  A check can wait. */
 static bool
 is_of_store(int pid)
 {
@@ -89,7 +89,7 @@ is_of_store(int pid)
 
 	for (int kind = 0; kind < N_WORKERS; kind++)
 	{
-		if (pid == status_worker_pid((WorkerKind) kind))
+		if (kind != WORKER_CHECK && pid == status_worker_pid((WorkerKind) kind))
 			return true;
 	}
 	copy_sent(sent);

@@ -20,6 +20,8 @@
 #include "cluster/membership_change.h"
 #include "cluster/server_identity.h"
 #include "cluster/standing.h"
+#include "ipc/check_status.h"
+#include "ipc/damage.h"
 #include "mb/pg_wchar.h"
 #include "ipc/copy_status.h"
 #include "ipc/read_index.h"
@@ -52,15 +54,30 @@ static struct
 }			detached;
 
 static bool
+has_mark(const RaftState *state, const char *mark)
+{
+	return strncmp(state->shut_out, mark, strlen(mark)) == 0;
+}
+
+static bool
 has_diverged(const RaftState *state)
 {
-	return strncmp(state->shut_out, DIVERGED_MARK, strlen(DIVERGED_MARK)) == 0;
+	return has_mark(state, DIVERGED_MARK) || has_mark(state, DATA_DAMAGED_MARK);
 }
 
 static bool
 is_damaged(const RaftState *state)
 {
-	return strncmp(state->shut_out, DAMAGED_MARK, strlen(DAMAGED_MARK)) == 0;
+	return has_mark(state, DAMAGED_MARK);
+}
+
+/* Return the evidence in a reason.  Releases before 0.4 stored none. */
+static const char *
+stored_evidence(const RaftState *state)
+{
+	const char *colon = strstr(state->shut_out, ": ");
+
+	return colon != NULL && colon[2] != '\0' ? colon + 2 : "entries are missing or cannot be read";
 }
 
 /* Tell whether the stored state forbids this member to take part. */
@@ -70,12 +87,13 @@ is_shut_out(const RaftState *state)
 	return state->shut_out[0] != '\0' && standing_of(state) != STANDING_CATCHING_UP;
 }
 
-/* Tell whether the member was stopped without having lost anything. */
+/* Tell whether the member was stopped without having forgotten a vote or an entry. */
 static bool
 is_resumable(const RaftState *state)
 {
 	return strcmp(state->shut_out, DETACHED_BY_OPERATOR) == 0 ||
-		strcmp(state->shut_out, DETACHED_AS_CLONE) == 0;
+		strcmp(state->shut_out, DETACHED_AS_CLONE) == 0 ||
+		has_mark(state, DATA_DAMAGED_MARK ": ");
 }
 
 static bool
@@ -117,7 +135,7 @@ look_at_former(const char *damage)
 	if (damage == NULL)
 	{
 		if (is_damaged(&former->state))
-			former->damage = "entries are missing or cannot be read";
+			former->damage = stored_evidence(&former->state);
 		return;
 	}
 	former->damage = damage;
@@ -138,7 +156,7 @@ keep_identity(const QueuedRecord *record)
 	Answer		answer = {.kind = ANSWER_INDEX};
 	ServerIdentity here;
 
-	if (detached.former.damage != NULL)
+	if (detached.former.damage != NULL || damage_is_reported(DAMAGE_LOG))
 	{
 		request_refuse(&record->request, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 					   "cannot keep the identity of a member whose Raft log is corrupt",
@@ -159,6 +177,10 @@ keep_identity(const QueuedRecord *record)
 	server_identity_here(&here);
 	log_store_save_start(&here, server_identity_next_start(state->start),
 						 is_resumable(state) ? "" : state->shut_out);
+
+	/* The session has checked the tables.  A new epoch withdraws the report. */
+	if (damage_is_reported(DAMAGE_ANY))
+		epoch_begin_at_commit();
 	worker_commit();
 	ereport(LOG, (errmsg("keeping the identity of this node at the administrator's request")));
 	request_answer(&record->request, &answer);
@@ -330,6 +352,7 @@ serve_until_decided(void)
 	copy_cancel();
 	publish_detached();
 	read_index_wake_all();
+	status_wake(WORKER_LAUNCHER);
 	MemoryContextSwitchTo(turn_context);
 	for (;;)
 	{
@@ -354,6 +377,30 @@ serve_until_decided(void)
 	}
 }
 
+/* Tell the other processes what the reason for detaching means for them. */
+static void
+publish_damage(void)
+{
+	const FormerMember *former = &detached.former;
+	ProblemCode code = detached.reason.code;
+
+	/* A stale page can have these effects. */
+	bool		is_symptom = code == HEALTH_STATE_DIVERGED || (code == HEALTH_FENCED && !is_unjoined());
+
+	if (former->damage != NULL)
+		damage_report(DAMAGE_LOG, former->damage);
+	else if (has_mark(&former->state, DATA_DAMAGED_MARK))
+		damage_report(DAMAGE_DATA, stored_evidence(&former->state));
+	pg_atomic_write_u32(&progress->divergence,
+						has_diverged(&former->state) ? DIVERGENCE_FOUND : DIVERGENCE_NONE);
+
+	if (is_symptom)
+		check_status_request();
+	pg_atomic_write_u32(&progress->may_need_repair,
+						code == HEALTH_LOG_DAMAGED || code == HEALTH_DATA_DAMAGED || is_symptom);
+	pg_atomic_write_u64(&progress->repair_due_ms, 0);
+}
+
 void
 recovery_run_detached(const Problem *reason, const char *damage)
 {
@@ -363,8 +410,7 @@ recovery_run_detached(const Problem *reason, const char *damage)
 	if (former->damage != NULL)
 		reason = problem_make(HEALTH_LOG_DAMAGED, psprintf(DAMAGED_MARK ": %s", former->damage));
 	detached.reason = *reason;
-	pg_atomic_write_u32(&progress->divergence,
-						has_diverged(&former->state) ? DIVERGENCE_FOUND : DIVERGENCE_NONE);
+	publish_damage();
 	pg_atomic_write_u32(&progress->standing, standing_of(&former->state));
 	pg_atomic_write_u64(&progress->check_due_ms, 0);
 	raft_queue_begin();
@@ -390,11 +436,35 @@ recovery_run_detached(const Problem *reason, const char *damage)
  * ------------------------------------------------------------------------
  */
 
+static char *
+clip_reason(const char *reason)
+{
+	return pnstrdup(reason, pg_mbcliplen(reason, strlen(reason), SHUT_OUT_SIZE - 1));
+}
+
+/* Only a full member may resume, so the reason for any other includes its standing. */
+static char *
+describe_damage(Standing standing)
+{
+	bool		is_joined = standing == STANDING_JOINED;
+
+	return clip_reason(psprintf("%s%s: %s",
+								damage_is_reported(DAMAGE_LOG) ? DAMAGED_MARK : DATA_DAMAGED_MARK,
+								is_joined ? "" : EARLIER_REASON_MARK "it had not caught up",
+								damage_evidence()));
+}
+
 const Problem *
 recovery_begin_start(RaftState *state)
 {
 	const Problem *problem;
 
+	/* The last worker may have failed before it could store the report. */
+	if (!is_shut_out(state) && damage_is_reported(DAMAGE_ANY))
+	{
+		strlcpy(state->shut_out, describe_damage(standing_of(state)), sizeof(state->shut_out));
+		log_store_save_start(&state->home, state->start, state->shut_out);
+	}
 	if (is_shut_out(state) && !recovery_was_removed(state))
 		return detach_reason_decode(state->shut_out);
 	problem = server_identity_difference(&state->home);
@@ -465,19 +535,17 @@ recovery_note_divergence(uint64 index)
 		snprintf(reason, sizeof(reason),
 				 DIVERGED_MARK " from that of a majority of the members since index " UINT64_FORMAT " or before"
 				 START_INDEX_MARK UINT64_FORMAT, index, this_node.origin.log_end);
-	else if (pg_atomic_read_u32(&progress->lost) == LOST_LOG)
-		strlcpy(reason, DAMAGED_MARK, sizeof(reason));
 	else
-		strlcpy(reason, DIVERGED_MARK " from what it has applied", sizeof(reason));
+		strlcpy(reason, describe_damage(standing_published()), sizeof(reason));
 	save_reason("noting that the state of this member differs", reason);
-	if (strncmp(reason, DIVERGED_MARK, strlen(DIVERGED_MARK)) == 0)
+	if (index != 0 || damage_is_reported(DAMAGE_DATA))
 		pg_atomic_write_u32(&progress->divergence, DIVERGENCE_FOUND);
 	ereport(WARNING,
 			(errcode(ERRCODE_DATA_CORRUPTED),
 			 errmsg("this node stops serving: %s", reason),
 			 index == 0 ? 0 :
 			 errdetail("A majority of the voters agree on a different state digest at that index."),
-			 errhint(SHUT_OUT_HINT)));
+			 errhint("store.problems shows whether it is repaired automatically.")));
 }
 
 bool
@@ -595,8 +663,7 @@ detach(const QueuedRecord *record, const RecoverRequest *request)
 	/* The reason replaces the standing, so only a full member may resume. */
 	if (state->shut_out[0] != '\0')
 		reason = psprintf("%s" EARLIER_REASON_MARK "%s", reason, state->shut_out);
-	save_reason("detaching this member", pnstrdup(reason, pg_mbcliplen(reason, strlen(reason),
-																	   SHUT_OUT_SIZE - 1)));
+	save_reason("detaching this member", clip_reason(reason));
 	status_set_stopped();
 	request_answer(&record->request, &(Answer) {.kind = ANSWER_INDEX});
 	proc_exit(1);

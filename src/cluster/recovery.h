@@ -7,7 +7,8 @@
  * consensus: it neither votes nor acknowledges, and refuses requests and
  * messages.  It is detached because its stored state is not at home on this
  * server (server_identity.h), because the others shut it out (incarnation.h), or because what it
- * had stored is damaged.  What ends it is in the hands of an operator:
+ * had stored is damaged.  A damaged member repairs itself if that is safe
+ * (admin/repair.c).  Otherwise what ends it is in the hands of an operator:
  *
  *	store.keep_identity()			this is the one and newest copy of the member
  *	store.restore_as_new_cluster()	a cluster of its own, with this state
@@ -68,8 +69,8 @@ extern bool recovery_was_removed(const RaftState *state);
 
 /*
  * Note durably that this node must not serve: its state differs from that of a
- * majority of the voters, since that index or before; or (0) it has lost
- * something, see progress->lost.  The caller hands over what it has to, and
+ * majority of the voters, since that index or before; or (0) damage
+ * was reported (ipc/damage.h).  The caller hands over what it has to, and
  * then starts the worker anew, as a detached node.
  */
 extern void recovery_note_divergence(uint64 index);

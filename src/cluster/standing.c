@@ -21,8 +21,8 @@
 #include "storage/ipc.h"
 #include "storage/lmgr.h"
 #include "storage/state_machine.h"
+#include "storage/table_shape.h"
 #include "storage/table_writer.h"
-#include "utils/lsyscache.h"
 
 /* Stored values: do not reword. */
 #define UNJOINED_MARK		"it has not joined a cluster"
@@ -110,6 +110,7 @@ standing_tend(const struct raft_update *update, uint64 leader_commit)
 	/* Before the commit releases the extension, so that this cannot leak into a new epoch. */
 	pg_atomic_write_u32(&progress->standing, STANDING_JOINED);
 	worker_commit();
+	pg_atomic_write_u64(&progress->repair_due_ms, 0);
 	status_wake(WORKER_LAUNCHER);
 	ereport(LOG, (errmsg("this node has caught up with its cluster and accepts requests")));
 }
@@ -128,8 +129,8 @@ standing_reset(const Membership *former, const RequestId *request)
 	/* As with DROP EXTENSION, the other workers wait between transactions and then exit. */
 	LockDatabaseObject(ExtensionRelationId, get_extension_oid("store", false), 0,
 					   AccessExclusiveLock);
-	foreach(cell, state_machine_tables())
-		table_truncate(get_rel_name(lfirst_oid(cell)));
+	foreach(cell, shape_tables())
+		table_truncate(lfirst(cell));
 	state_machine_forget_applied();
 	incarnation_forget();
 

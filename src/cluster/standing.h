@@ -23,6 +23,7 @@
 #define STORE_STANDING_H
 
 #include "common/store.h"
+#include "cluster/damage_log.h"
 #include "common/compat.h"
 #include "ipc/node_status.h"
 #include "storage/log_store.h"
@@ -40,11 +41,12 @@ standing_published(void)
 /* Return the same, but read the table if necessary.  Needs a transaction. */
 extern Standing standing_current(void);
 
-/* Tell whether this node is unjoined and has a declared cluster to enter. */
+/* Tell whether this node is unjoined and has a cluster to enter, or to return to. */
 static inline bool
 standing_joins_by_itself(void)
 {
-	return standing_published() == STANDING_UNJOINED && store_initial_cluster[0] != '\0';
+	return standing_published() == STANDING_UNJOINED &&
+		(store_initial_cluster[0] != '\0' || damage_log_is_repairing());
 }
 
 /* The rest is for the raft worker. */

@@ -48,6 +48,9 @@ int			store_min_free_space = 256;
 int			store_log_segment_size = 262144;
 int			store_history_retention = 3600;
 int			store_history_size = 1048576;
+int			store_check_interval = 900;
+bool		store_auto_repair = true;
+int			store_auto_repair_limit = 3;
 double		store_notify_queue_limit = 0.5;
 char	   *store_record_directory = NULL;
 char	   *store_etcd_listen = NULL;
@@ -183,6 +186,12 @@ static const struct
 	{"store.history_size", "Maximum size of the history.",
 	"The leader's value applies. It takes precedence over store.history_retention.",
 	&store_history_size, 1048576, 1024, INT_MAX, PGC_SIGHUP, GUC_UNIT_KB},
+	{"store.check_interval", "Minimum time between the starts of background integrity checks.",
+	"0 disables them, except after an error that suggests damage.",
+	&store_check_interval, 900, 0, INT_MAX / 1000, PGC_SIGHUP, GUC_UNIT_S},
+	{"store.auto_repair_limit", "Maximum number of automatic repairs of this member in 24 hours.",
+	"-1 means no limit.",
+	&store_auto_repair_limit, 3, -1, STORE_DAMAGE_LOG_SIZE - 1, PGC_SIGHUP, 0},
 	{"store.peer_member", "ID of the member whose messages the session may send, or 0 for any.",
 	"Set for the role of a member by store.grant_peer().",
 	&store_peer_member, 0, 0, INT_MAX, PGC_SUSET, 0},
@@ -257,6 +266,13 @@ settings_define(void)
 							 "while a machine is suspended.",
 							 &store_leader_lease,
 							 false,
+							 PGC_SIGHUP, 0,
+							 NULL, NULL, NULL);
+	DefineCustomBoolVariable("store.auto_repair",
+							 "Lets a damaged member rebuild itself from the other members.",
+							 NULL,
+							 &store_auto_repair,
+							 true,
 							 PGC_SIGHUP, 0,
 							 NULL, NULL, NULL);
 	DefineCustomRealVariable("store.notify_queue_limit",

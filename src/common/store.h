@@ -24,6 +24,14 @@ take_error(MemoryContext caller)
 	return error;
 }
 
+/* Tell whether reading a damaged file or row can cause this SQLSTATE. */
+static inline bool
+error_may_be_damage(int sqlstate)
+{
+	return ERRCODE_TO_CATEGORY(sqlstate) == ERRCODE_INTERNAL_ERROR ||
+		sqlstate == ERRCODE_UNDEFINED_FILE || sqlstate == ERRCODE_IO_ERROR;
+}
+
 #define STORE_SCHEMA			"store"
 #define STORE_INTERNAL_SCHEMA	"store_internal"	/* functions for members, views, store-etcd */
 
@@ -32,6 +40,9 @@ take_error(MemoryContext caller)
  * come to the same verdict, whatever its max_stack_depth.
  */
 #define STORE_MAX_DEPTH			128
+
+/* How many of the latest cases of damage a member remembers. */
+#define STORE_DAMAGE_LOG_SIZE	32
 
 /* Longest name of a member and longest connection string, with the NUL. */
 #define STORE_NAME_SIZE			64
@@ -100,6 +111,9 @@ extern int	store_peer_member;	/* a member's number; 0: any */
 extern int	store_min_free_space;	/* in MB; 0: no limit */
 extern int	store_history_retention;	/* in seconds; -1: no limit */
 extern int	store_history_size;
+extern int	store_check_interval;	/* in seconds; 0: only on suspicion */
+extern bool store_auto_repair;
+extern int	store_auto_repair_limit;	/* -1: none */
 extern double store_notify_queue_limit; /* part of the whole */
 extern char *store_record_directory;
 extern char *store_etcd_listen;

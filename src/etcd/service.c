@@ -95,6 +95,9 @@ static const struct
 	{"55P03", ETCD_UNAVAILABLE, ERROR_TIMED_OUT},	/* lock timeout */
 	{"53300", ETCD_UNAVAILABLE, NULL},	/* too many connections */
 	{"55000", ETCD_UNAVAILABLE, NULL},	/* not a member */
+	{"XX001", ETCD_UNAVAILABLE, NULL},	/* corrupt data, which another member may not have */
+	{"XX002", ETCD_UNAVAILABLE, NULL},	/* corrupt index */
+	{"58", ETCD_UNAVAILABLE, NULL}, /* I/O error */
 	{"42501", ETCD_PERMISSION_DENIED, ERROR_PERMISSION_DENIED},
 	{"", ETCD_INTERNAL, NULL}
 };

@@ -20,6 +20,7 @@
 #include "common/compat.h"
 #include "common/freed_memory.h"
 #include "funcapi.h"
+#include "ipc/damage.h"
 #include "miscadmin.h"
 #include "port/pg_bswap.h"
 #include "utils/array.h"
@@ -193,6 +194,7 @@ try_calls(EtcdCall *calls, int n)
 		RollbackAndReleaseCurrentSubTransaction();
 		if (error->sqlerrcode == ERRCODE_QUERY_CANCELED)
 			ReThrowError(error);
+		damage_note_error(error);
 		MemoryContextSwitchTo(caller);
 		done = n == 1 || ERRCODE_TO_CATEGORY(error->sqlerrcode) ==
 			ERRCODE_TO_CATEGORY(ERRCODE_STORE_UNAVAILABLE);

@@ -8,10 +8,13 @@
  *-------------------------------------------------------------------------
  */
 #include "api/api.h"
+#include "cluster/damage_log.h"
 #include "etcd_api/methods.h"
 
 #include "common/stats.h"
 #include "etcd_api/serving.h"
+#include "ipc/check_status.h"
+#include "ipc/damage.h"
 #include "ipc/endpoint_status.h"
 #include "ipc/node_status.h"
 #include "storage/key_quota.h"
@@ -135,6 +138,19 @@ append_quota(StringInfo text)
 }
 
 static void
+append_integrity(StringInfo text)
+{
+	TimestampTz checked_at = check_status_record().completed_at;
+	const DamageLog *log = damage_log_read();
+
+	append_metric(text, "store_integrity_damaged", "gauge", damage_is_reported(DAMAGE_ANY));
+	append_metric(text, "store_integrity_cases_total", "counter", log->n_cases);
+	append_metric(text, "store_integrity_repairs_total", "counter", log->n_repairs);
+	append_metric(text, "store_integrity_last_check_timestamp_seconds", "gauge",
+				  checked_at != 0 ? timestamptz_to_time_t(checked_at) : 0);
+}
+
+static void
 append_prefix_gauge(StringInfo text, List *quotas, const char *name, Size offset)
 {
 	ListCell   *lc;
@@ -198,7 +214,9 @@ etcd_metrics(EtcdCall *call, StringInfo buf)
 					 stats.latency[STAT_TIME_APPLY], stats.counters[STAT_APPLY_TIME]);
 	append_quota(&text);
 	append_peers(&text, node);
+	append_integrity(&text);
 	response_bytes(buf, PB_METRICS_TEXT, (Bytes) {text.data, text.len});
-	response_number(buf, PB_METRICS_HAS_QUOTAS, key_quota_read(GetActiveSnapshot()) != NIL);
+	response_number(buf, PB_METRICS_HAS_QUOTAS,
+					!damage_is_reported(DAMAGE_DATA) && key_quota_read(GetActiveSnapshot()) != NIL);
 	return NULL;
 }

@@ -32,10 +32,12 @@
 #include "etcd_api/methods.h"
 #include "executor/spi.h"
 #include "funcapi.h"
+#include "ipc/damage.h"
 #include "ipc/node_status.h"
 #include "ipc/recent_changes.h"
 #include "ipc/watchers.h"
 #include "miscadmin.h"
+#include "storage/checked_scan.h"
 #include "storage/cluster_data.h"
 #include "storage/event_history.h"
 #include "storage/history_jump.h"
@@ -102,7 +104,8 @@ static const char changes_query[] =
 	" coalesce(k.create_revision, n.previous_create_revision),"
 	" coalesce(k.version, n.previous_version), coalesce(k.lease, n.previous_lease),"
 	BEFORE("value") "," BEFORE("create_revision") "," BEFORE("mod_revision") ","
-	BEFORE("version") "," BEFORE("lease") ", e.ordinal"
+	BEFORE("version") "," BEFORE("lease") ", e.ordinal,"
+	" coalesce(k.mod_revision, n.previous_mod_revision)"
 	" FROM %1$s AS e"
 	" LEFT JOIN LATERAL (SELECT * FROM %1$s AS next"
 	" WHERE next.key OPERATOR(pg_catalog.=) e.key"
@@ -140,6 +143,7 @@ enum
 	CHANGE_LEASE,
 	CHANGE_PREVIOUS,			/* value, create, mod, version, lease */
 	CHANGE_ORDINAL = CHANGE_PREVIOUS + 5,
+	CHANGE_MOD_REVISION,
 	CHANGE_COLUMNS
 };
 
@@ -166,6 +170,18 @@ encode_key(const KeyValue *kv)
 	return PointerGetDatum(buf.data);
 }
 
+/* The query must have found the state that a put wrote, and not a later one or none. */
+static void
+check_put(const Datum *row, const bool *isnull)
+{
+	int64		revision = DatumGetInt64(row[CHANGE_REVISION]);
+
+	if (!isnull[CHANGE_MOD_REVISION] && DatumGetInt64(row[CHANGE_MOD_REVISION]) == revision)
+		return;
+	damage_suspect();
+	damage_raise(psprintf("the value that revision " INT64_FORMAT " wrote is missing", revision));
+}
+
 /* Return a change, and how many bytes the change takes. */
 static Size
 return_change(ReturnSetInfo *result, int64 floor, const Datum *row, const bool *row_isnull)
@@ -180,6 +196,7 @@ return_change(ReturnSetInfo *result, int64 floor, const Datum *row, const bool *
 	kv.mod_revision = DatumGetInt64(row[CHANGE_REVISION]);
 	if (!DatumGetBool(row[CHANGE_DELETED]))
 	{
+		check_put(row, row_isnull);
 		kv.value = bytes_of(row[CHANGE_VALUE], row_isnull[CHANGE_VALUE]);
 		kv.create_revision = DatumGetInt64(row[CHANGE_CREATE_REVISION]);
 		kv.version = DatumGetInt64(row[CHANGE_VERSION]);
@@ -346,6 +363,7 @@ return_history(ChangesRequest *request, int64 after, int64 upto, ReturnSetInfo *
 								 TYPALIGN_DOUBLE);
 	}
 	level = api_open_queries();
+	checked_scan_prefer();
 	if (return_changes(request, after, upto, chosen, result, &last))
 		last = upto;
 	api_close_queries(level);

@@ -100,7 +100,9 @@ status_reset_progress(void)
 	pg_atomic_write_u32(&progress->divergence, DIVERGENCE_UNKNOWN);
 	pg_atomic_write_u32(&progress->standing, STANDING_UNKNOWN);
 	pg_atomic_write_u64(&progress->check_due_ms, 0);
-	pg_atomic_write_u32(&progress->lost, LOST_NOTHING);
+	pg_atomic_write_u32(&progress->damage, 0);
+	pg_atomic_write_u32(&progress->may_need_repair, false);
+	pg_atomic_write_u64(&progress->repair_due_ms, 0);
 }
 
 static void

@@ -34,6 +34,7 @@ typedef enum WorkerKind
 	WORKER_CLUSTER,
 	WORKER_FLUSH,
 	WORKER_DELETION,
+	WORKER_CHECK,
 	N_WORKERS
 } WorkerKind;
 
@@ -48,6 +49,8 @@ enum
 	PROBLEM_GRANTS,				/* of those, why this member is not ready */
 	PROBLEM_KEY_GRANTS,			/* of those, why it is not ready for etcd clients */
 	PROBLEM_FORK,				/* members whose log has forked; admin/rivals.c */
+	PROBLEM_DAMAGE,				/* valid only while damage is reported; see damage.h */
+	PROBLEM_REPAIR,				/* what a repair does or waits for; admin/repair.c */
 	N_PROBLEMS
 };
 
@@ -145,13 +148,6 @@ typedef enum Standing
 	STANDING_JOINED,
 	STANDING_RESETTING			/* store.rejoin() is about to empty the tables */
 } Standing;
-
-typedef enum Loss
-{
-	LOST_NOTHING,
-	LOST_ROWS,					/* of the state machine's tables; see state_machine_loss() */
-	LOST_LOG					/* entries of the Raft log are missing or damaged */
-} Loss;
 
 /*
  * How long entries that were applied ahead wait to be committed.  Who wants to lock a table of
@@ -263,11 +259,15 @@ typedef struct SharedProgress
 	pg_atomic_uint64 findings_since_ms;
 	pg_atomic_uint64 lacks_grants_since_ms;
 
+	/* the kinds of Damage that were reported; see damage.h */
+	pg_atomic_uint32 damage;
+
 	/*
-	 * Has this node lost what it had stored?  A Loss, set by the worker that
-	 * finds it.  The raft worker then takes the node out of service.
+	 * Is this member detached for a reason that damage can have?  Raft worker.  And when the
+	 * cluster worker attends to that next, by monotonic_ms(); any process may set it to 0.
 	 */
-	pg_atomic_uint32 lost;
+	pg_atomic_uint32 may_need_repair;
+	pg_atomic_uint64 repair_due_ms;
 
 	/*
 	 * What users attached to the tables; the worker that deals with it.  The

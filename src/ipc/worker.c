@@ -230,18 +230,6 @@ worker_call_after_commit(void (*function) (void))
 	after_commit = function;
 }
 
-/*
- * Tell whether the error means damage: rows and files that are gone or
- * contradict themselves, in PostgreSQL's words or ours; damaged rows may look
- * like an internal error.
- */
-static bool
-is_damage(int sqlstate)
-{
-	return ERRCODE_TO_CATEGORY(sqlstate) == ERRCODE_INTERNAL_ERROR ||
-		sqlstate == ERRCODE_UNDEFINED_FILE || sqlstate == ERRCODE_IO_ERROR;
-}
-
 char *
 worker_try(const char *activity, void (*function) (void *arg), void *arg)
 {
@@ -259,7 +247,7 @@ worker_try(const char *activity, void (*function) (void *arg), void *arg)
 	{
 		ErrorData  *error = take_error(context);
 
-		if (!is_damage(error->sqlerrcode))
+		if (!error_may_be_damage(error->sqlerrcode))
 			ReThrowError(error);
 		AbortCurrentTransaction();
 		MemoryContextSwitchTo(context);

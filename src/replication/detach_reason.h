@@ -24,6 +24,7 @@
 #define REMOVED_MARK			"it was removed from its cluster"
 #define DIVERGED_MARK			"its state differs"
 #define DAMAGED_MARK			"its Raft log is damaged"
+#define DATA_DAMAGED_MARK		"its data is damaged"
 #define FORKED_MARK				"its Raft log has forked"
 #define SECOND_CLUSTER_MARK		"it founded a second cluster"
 

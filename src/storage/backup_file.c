@@ -22,7 +22,7 @@
 #include "protocol/cluster_id.h"
 #include "storage/cluster_data.h"
 #include "storage/fd.h"
-#include "storage/history_check.h"
+#include "storage/integrity.h"
 #include "storage/key_identity.h"
 #include "storage/retention_ledger.h"
 #include "storage/segment_ring.h"
@@ -259,31 +259,14 @@ open_sources(BackupWriter *writer, int table, Snapshot snapshot)
 	}
 }
 
-/* The file's checksum would vouch for whatever the tables hold, and a restore trusts it. */
-static void
-refuse_corrupt_tables(Snapshot snapshot, bool with_history)
-{
-	AppliedPosition position = state_machine_position(snapshot);
-	const char *problem = NULL;
-
-	if (state_machine_tables_digest(snapshot) != position.digest)
-		problem = "its resources do not match its applied log entries";
-	else if (with_history)
-		problem = history_find_gap(snapshot, position.floor, NULL, NULL);
-	if (problem != NULL)
-		ereport(ERROR,
-				(errcode(ERRCODE_DATA_CORRUPTED),
-				 errmsg("cannot save a snapshot of corrupt member \"%s\"", settings_node_name()),
-				 errdetail("Reason: %s.", problem),
-				 errhint("Save it on another member, and call store.verify(). store.export() returns what is left.")));
-}
-
 BackupWriter *
 backup_writer_open(Snapshot snapshot, bool with_history)
 {
 	BackupWriter *writer = palloc0(sizeof(BackupWriter));
 
-	refuse_corrupt_tables(snapshot, with_history);
+	/* The file's checksum would vouch for whatever the tables hold, and a restore trusts it. */
+	integrity_require(PART_STATE | (with_history ? PART_HISTORY : 0), snapshot,
+					  "save a snapshot of", "Save it on another member.");
 	writer->origin.revision = state_machine_position(snapshot).index;
 	writer->origin.cluster_id = read_cluster_id(snapshot);
 	if (with_history)

@@ -16,6 +16,7 @@
 #include "common/release.h"
 #include "executor/spi.h"
 #include "resource/hash.h"
+#include "storage/checked_scan.h"
 #include "storage/state_digest.h"
 #include "storage/table_writer.h"
 #include "utils/builtins.h"
@@ -52,9 +53,9 @@ scan_records(Snapshot snapshot, const Datum *key, int n_columns, ClusterDataVisi
 	index = index_open(table_primary_key(table), AccessShareLock);
 	slot = table_slot_create(table, NULL);
 	table_equal_keys(index, n_columns, key, isnull, scan_keys);
-	scan = index_beginscan(table, index, snapshot, NULL, n_columns, 0);
+	scan = checked_scan_begin(table, index, snapshot, n_columns);
 	index_rescan(scan, scan_keys, n_columns, NULL, 0);
-	while (index_getnext_slot(scan, ForwardScanDirection, slot))
+	while (checked_scan_next(scan, ForwardScanDirection, slot))
 	{
 		slot_getallattrs(slot);
 		if (!visit(arg, bytes_from_datum(slot->tts_values[CLUSTER_DATA_NAME]),

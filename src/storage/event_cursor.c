@@ -17,6 +17,7 @@
 #include "common/compat.h"
 #include "miscadmin.h"
 #include "resource/scope.h"
+#include "storage/checked_scan.h"
 #include "storage/key_columns.h"
 #include "storage/lmgr.h"
 #include "utils/builtins.h"
@@ -59,8 +60,7 @@ table_reader_open_by(TableReader *reader, const char *table, const char *suffix,
 	*reader = (TableReader) {.table = rel, .slot = table_slot_create(rel, NULL)};
 	reader->snapshot = IsMVCCSnapshot(snapshot) ? RegisterSnapshot(snapshot) : snapshot;
 	reader->primary_key = index_open(index, AccessShareLock);
-	reader->ordered = index_beginscan(rel, reader->primary_key, reader->snapshot, NULL,
-									  n_conditions, 0);
+	reader->ordered = checked_scan_begin(rel, reader->primary_key, reader->snapshot, n_conditions);
 }
 
 static uint64

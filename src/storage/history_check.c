@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * history_check.c
- *	  Whether a member's history is fit to be saved, or inherited by a new cluster.
+ *	  Whether a member's history is complete.
  *
  * Copyright (c) 2026, store contributors
  *
@@ -9,18 +9,13 @@
  */
 #include "storage/history_check.h"
 
-#include "access/table.h"
 #include "common/compat.h"
 #include "miscadmin.h"
 #include "resource/hash.h"
-#include "storage/bufmgr.h"
 #include "storage/history_jump.h"
 #include "storage/retention.h"
-#include "storage/segment_ring.h"
 #include "storage/table_writer.h"
 #include "utils/lsyscache.h"
-#include "utils/rel.h"
-#include "utils/snapmgr.h"
 
 /* The tables and columns of a history. */
 typedef struct Names
@@ -40,128 +35,6 @@ static const Names histories[N_HISTORIES] = {
 		"key_events", "previous_mod_revision", "keys", "mod_revision", KEY_EVENTS_ORDINAL
 	}
 };
-
-static List *
-history_tables(void)
-{
-	List	   *tables = retention_tables();
-
-	for (int i = 0; i < lengthof(histories) * HISTORY_SEGMENTS; i++)
-		tables = lappend_oid(tables, segment_oid(histories[i / HISTORY_SEGMENTS].events,
-												 i % HISTORY_SEGMENTS));
-	return tables;
-}
-
-/* ------------------------------------------------------------------------
- * Indexes
- * ------------------------------------------------------------------------
- */
-
-/* Reading a page verifies its header and checksum. */
-static void
-read_index(Oid oid, const RequestId *request)
-{
-	Relation	index = index_open(oid, AccessShareLock);
-	BlockNumber n_pages = RelationGetNumberOfBlocks(index);
-
-	if (n_pages == 0)
-		ereport(ERROR,
-				(errcode(ERRCODE_INDEX_CORRUPTED),
-				 errmsg("index \"%s\" has no pages", RelationGetRelationName(index))));
-	for (BlockNumber page = 0; page < n_pages; page++)
-	{
-		CHECK_FOR_INTERRUPTS();
-		ReleaseBuffer(ReadBuffer(index, page));
-		request_note_progress(request);
-	}
-	index_close(index, AccessShareLock);
-}
-
-static int64
-count_rows(TableReader *reader, const RequestId *request)
-{
-	int64		n_rows = 0;
-
-	for (; table_reader_next(reader, ForwardScanDirection); n_rows++)
-	{
-		CHECK_FOR_INTERRUPTS();
-		request_note_progress(request);
-	}
-	table_reader_close(reader);
-	return n_rows;
-}
-
-void
-history_check_indexes(const RequestId *request)
-{
-	List	   *tables = history_tables();
-	ListCell   *cell;
-
-	foreach(cell, tables)
-	{
-		Relation	table = table_open_existing(lfirst_oid(cell), AccessShareLock);
-		List	   *indexes = RelationGetIndexList(table);
-		TableReader by_key;
-		TableReader by_page;
-
-		for (int i = 0; i < list_length(indexes); i++)
-			read_index(list_nth_oid(indexes, i), request);
-		table_reader_open_at(&by_key, lfirst_oid(cell), GetActiveSnapshot(), 0);
-		table_reader_open(&by_page, lfirst_oid(cell), GetActiveSnapshot());
-		if (count_rows(&by_key, request) != count_rows(&by_page, request))
-			ereport(ERROR,
-					(errcode(ERRCODE_INDEX_CORRUPTED),
-					 errmsg("table \"store.%s\" does not match its primary key",
-							RelationGetRelationName(table))));
-		table_close(table, AccessShareLock);
-	}
-}
-
-void
-history_rebuild_indexes(const RequestId *request)
-{
-	List	   *tables = history_tables();
-	ListCell   *cell;
-
-	foreach(cell, tables)
-	{
-		table_reindex(lfirst_oid(cell));
-		request_note_progress(request);
-	}
-}
-
-/* ------------------------------------------------------------------------
- * Rows
- * ------------------------------------------------------------------------
- */
-
-/* Fetch and decompress every value of a table, none of whose events may be after the index. */
-static void
-read_values(Oid table, uint64 index, const RequestId *request)
-{
-	TableReader reader;
-
-	table_reader_open(&reader, table, GetActiveSnapshot());
-	while (table_reader_next(&reader, ForwardScanDirection))
-	{
-		const TupleTableSlot *row = reader.slot;
-		MemoryContext caller = MemoryContextSwitchTo(reader.row_context);
-
-		CHECK_FOR_INTERRUPTS();
-		if ((uint64) DatumGetInt64(row->tts_values[0]) > index)
-			ereport(ERROR,
-					(errcode(ERRCODE_DATA_CORRUPTED),
-					 errmsg("the history goes beyond the applied index")));
-		for (int i = 0; i < row->tts_tupleDescriptor->natts; i++)
-		{
-			if (!row->tts_isnull[i] && TupleDescAttr(row->tts_tupleDescriptor, i)->attlen == -1)
-				(void) PG_DETOAST_DATUM_PACKED(row->tts_values[i]);
-		}
-		MemoryContextSwitchTo(caller);
-		request_note_progress(request);
-	}
-	table_reader_close(&reader);
-}
 
 /*
  * Each event but a deletion writes one state, which is either current or replaced by one later
@@ -291,25 +164,4 @@ history_find_gap(Snapshot snapshot, uint64 floor, RowCallback on_row, void *arg)
 	if (!retention_is_complete(snapshot, balance.on_row, arg))
 		return "the history that is retained by kind has lost rows";
 	return NULL;
-}
-
-static void
-note_progress(void *request)
-{
-	request_note_progress(request);
-}
-
-void
-history_check_rows(uint64 floor, uint64 index, const RequestId *request)
-{
-	List	   *tables = history_tables();
-	ListCell   *cell;
-	const char *gap;
-
-	foreach(cell, tables)
-		read_values(lfirst_oid(cell), index, request);
-	gap = history_find_gap(GetActiveSnapshot(), floor, note_progress,
-						   unconstify(RequestId *, request));
-	if (gap != NULL)
-		ereport(ERROR, (errcode(ERRCODE_DATA_CORRUPTED), errmsg_internal("%s", gap)));
 }

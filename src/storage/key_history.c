@@ -16,6 +16,7 @@
 #include "lib/qunique.h"
 #include "miscadmin.h"
 #include "storage/applied_position.h"
+#include "storage/checked_scan.h"
 #include "storage/event_history.h"
 #include "storage/key_columns.h"
 #include "storage/segment_ring.h"
@@ -68,8 +69,7 @@ key_range_conditions(const KeyRange *range, ScanKeyData *conditions)
 }
 
 static KeyHistory *
-open_cursors(Snapshot snapshot, const KeyRange *range, int64 revision, int64 upto,
-			 bool want_entries)
+open_cursors(Snapshot snapshot, const KeyRange *range, int64 revision, int64 upto)
 {
 	KeyHistory *history = palloc0(sizeof(KeyHistory));
 	ScanKeyData conditions[4];
@@ -95,8 +95,7 @@ open_cursors(Snapshot snapshot, const KeyRange *range, int64 revision, int64 upt
 		cursor->index = index_open(get_relname_relid(psprintf("key_events_%d_key", i),
 													 RelationGetNamespace(table)),
 								   AccessShareLock);
-		cursor->scan = index_beginscan(table, cursor->index, snapshot, NULL, n, 0);
-		cursor->scan->xs_want_itup = want_entries;
+		cursor->scan = checked_scan_begin(table, cursor->index, snapshot, n);
 		index_rescan(cursor->scan, conditions, n, NULL, 0);
 		cursor->is_consumed = true;
 		history->n_cursors++;
@@ -107,7 +106,7 @@ open_cursors(Snapshot snapshot, const KeyRange *range, int64 revision, int64 upt
 KeyHistory *
 key_history_open(Snapshot snapshot, const KeyRange *range, int64 revision, int64 current)
 {
-	KeyHistory *history = open_cursors(snapshot, range, revision, current, false);
+	KeyHistory *history = open_cursors(snapshot, range, revision, current);
 	uint64		gone = pg_atomic_read_u64(&progress->history_gone);
 
 	/* TRUNCATE ignores snapshots; see event_history.c. */
@@ -136,7 +135,7 @@ static TupleTableSlot *
 next_change(SegmentCursor *cursor)
 {
 	CHECK_FOR_INTERRUPTS();
-	if (!index_getnext_slot(cursor->scan, ForwardScanDirection, cursor->reader.slot))
+	if (!checked_scan_next(cursor->scan, ForwardScanDirection, cursor->reader.slot))
 		return NULL;
 	slot_getsomeattrs(cursor->reader.slot, KEY_EVENTS_OBJECT);
 	return cursor->reader.slot;
@@ -251,7 +250,7 @@ int
 key_history_revisions(Snapshot snapshot, const KeyRange *range, int64 after, int64 upto,
 					  int64 **revisions)
 {
-	KeyHistory *history = open_cursors(snapshot, range, after, upto, true);
+	KeyHistory *history = open_cursors(snapshot, range, after, upto);
 	int			n = -1;
 
 	if (!has_few_events(history))

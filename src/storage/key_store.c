@@ -25,6 +25,7 @@
 #include "miscadmin.h"
 #include "resource/hash.h"
 #include "resource/scope.h"
+#include "storage/checked_scan.h"
 #include "storage/event_history.h"
 #include "storage/bufmgr.h"
 #include "storage/key_history.h"
@@ -211,25 +212,24 @@ visit_former(KeyScan *scan, const Datum *row)
 
 /* Begin an index scan that sees what the batch has written so far. */
 static IndexScanDesc
-begin_scan(KeyStore *store, Relation index, ScanKey conditions, int n_conditions, bool want_keys)
+begin_scan(KeyStore *store, Relation index, ScanKey conditions, int n_conditions)
 {
 	IndexScanDesc scan;
 
 	if (store->writer != NULL)
 		table_writer_flush(store->writer);
-	scan = index_beginscan(store->keys, index, store->snapshot, NULL, n_conditions, 0);
-	scan->xs_want_itup = want_keys;
+	scan = checked_scan_begin(store->keys, index, store->snapshot, n_conditions);
 	index_rescan(scan, conditions, n_conditions, NULL, 0);
 	return scan;
 }
 
 static IndexScanDesc
-begin_range_scan(KeyStore *store, const KeyRange *range, bool want_keys)
+begin_range_scan(KeyStore *store, const KeyRange *range)
 {
 	ScanKeyData conditions[2];
 	int			n_conditions = key_range_conditions(range, conditions);
 
-	return begin_scan(store, store->index, conditions, n_conditions, want_keys);
+	return begin_scan(store, store->index, conditions, n_conditions);
 }
 
 /* Visit the rows of an index scan, merged with the history if there is one, and end it. */
@@ -240,7 +240,7 @@ run_scan(KeyScan *scan, IndexScanDesc rows)
 
 	scan->row_context = AllocSetContextCreate(CurrentMemoryContext, "store key",
 											  ALLOCSET_DEFAULT_SIZES);
-	while (!scan->is_stopped && index_getnext_slot(rows, ForwardScanDirection, slot))
+	while (!scan->is_stopped && checked_scan_next(rows, ForwardScanDirection, slot))
 	{
 		CHECK_FOR_INTERRUPTS();
 		slot_getsomeattrs(slot, KEYS_STORED);
@@ -283,7 +283,7 @@ locate_row(KeyStore *store, Bytes key)
 					  key) == 0)
 		return store->found;
 
-	scan = begin_range_scan(store, &range, false);
+	scan = begin_range_scan(store, &range);
 	found = row_find(scan, store->found, &place);
 	index_endscan(scan);
 	if (!found)
@@ -332,7 +332,7 @@ cut_window(KeyStore *store, KeyRange *range)
 
 	if (range->end.length == 0)
 		return false;
-	scan = begin_range_scan(store, range, true);
+	scan = begin_range_scan(store, range);
 	while (n < WINDOW_KEYS && index_getnext_tid(scan, ForwardScanDirection) != NULL)
 		n++;
 	if (n == WINDOW_KEYS)
@@ -358,7 +358,7 @@ scan_past(KeyScan *scan, const KeyRange *range)
 		more = cut_window(scan->store, &window);
 		scan->history = open_history(scan->store, &window, scan->revision);
 		scan->has_former = key_history_next(scan->history, scan->former);
-		run_scan(scan, begin_range_scan(scan->store, &window, false));
+		run_scan(scan, begin_range_scan(scan->store, &window));
 		key_history_close(scan->history);
 		window = (KeyRange) {window.end, range->end};
 	}
@@ -375,15 +375,15 @@ key_store_scan(KeyStore *store, const KeyRange *range, int64 revision, bool with
 	else if (range->end.length == 0)
 		visit_key(&scan, range->key);
 	else
-		run_scan(&scan, begin_range_scan(store, range, false));
+		run_scan(&scan, begin_range_scan(store, range));
 }
 
-/* Count keys, without a look at rows whose page is known to be visible. */
+/* Count keys, without a look at rows on all-visible pages.  The scan's pin keeps VACUUM away. */
 static int64
 count_keys(KeyStore *store, const KeyRange *range, int64 revision)
 {
 	TupleTableSlot *slot = table_slot_create(store->keys, NULL);
-	IndexScanDesc scan = begin_range_scan(store, range, true);	/* keeps VACUUM off the page */
+	IndexScanDesc scan = begin_range_scan(store, range);
 	Buffer		visibility = InvalidBuffer;
 	ItemPointer tid;
 	int64		count = 0;
@@ -392,7 +392,7 @@ count_keys(KeyStore *store, const KeyRange *range, int64 revision)
 	{
 		CHECK_FOR_INTERRUPTS();
 		count += VM_ALL_VISIBLE(store->keys, ItemPointerGetBlockNumber(tid), &visibility) ||
-			index_fetch_heap(scan, slot);
+			checked_scan_fetch(scan, slot);
 	}
 	if (BufferIsValid(visibility))
 		ReleaseBuffer(visibility);
@@ -529,9 +529,9 @@ key_store_find_object(const ResourceKey *key)
 	slot = table_slot_create(keys, NULL);
 	table_equal_keys(index, lengthof(values), values, isnull, scan_keys);
 	PushActiveSnapshot(GetLatestSnapshot());
-	scan = index_beginscan(keys, index, GetActiveSnapshot(), NULL, lengthof(values), 0);
+	scan = checked_scan_begin(keys, index, GetActiveSnapshot(), lengthof(values));
 	index_rescan(scan, scan_keys, lengthof(values), NULL, 0);
-	while (origin == NULL && index_getnext_slot(scan, ForwardScanDirection, slot))
+	while (origin == NULL && checked_scan_next(scan, ForwardScanDirection, slot))
 	{
 		slot_getallattrs(slot);
 		if (strcmp(TextDatumGetCString(slot->tts_values[KEYS_API_GROUP]), key->api_group) == 0 &&
@@ -565,7 +565,7 @@ begin_lease_scan(KeyStore *store, int64 id)
 	ScanKeyData scan_key;
 
 	ScanKeyInit(&scan_key, 1, BTEqualStrategyNumber, F_INT8EQ, Int64GetDatum(id));
-	return begin_scan(store, index_open(oid, AccessShareLock), &scan_key, 1, false);
+	return begin_scan(store, index_open(oid, AccessShareLock), &scan_key, 1);
 }
 
 void
@@ -586,7 +586,7 @@ find_lease_end(KeyStore *store, int64 id, ScanDirection direction, Bytes *key)
 	TupleTableSlot *slot = table_slot_create(store->keys, NULL);
 	IndexScanDesc scan = begin_lease_scan(store, id);
 	Relation	index = scan->indexRelation;
-	bool		found = index_getnext_slot(scan, direction, slot);
+	bool		found = checked_scan_next(scan, direction, slot);
 	bool		isnull;
 
 	if (found)
@@ -612,7 +612,7 @@ KeyUsage
 key_store_estimate(KeyStore *store, const KeyRange *range, int64 lease)
 {
 	TupleTableSlot *slot = table_slot_create(store->keys, NULL);
-	IndexScanDesc scan = range != NULL ? begin_range_scan(store, range, false) :
+	IndexScanDesc scan = range != NULL ? begin_range_scan(store, range) :
 		begin_lease_scan(store, lease);
 	Relation	index = scan->indexRelation;
 	KeyUsage	usage = {0};
@@ -622,7 +622,7 @@ key_store_estimate(KeyStore *store, const KeyRange *range, int64 lease)
 	{
 		CHECK_FOR_INTERRUPTS();
 		if ((usage.keys < SAMPLE_STEP || usage.keys % SAMPLE_STEP == 0) &&
-			index_fetch_heap(scan, slot))
+			checked_scan_fetch(scan, slot))
 		{
 			KeyValue	kv;
 

@@ -19,6 +19,7 @@
 #include "common/compat.h"
 #include "ipc/lease_clock.h"
 #include "resource/hash.h"
+#include "storage/checked_scan.h"
 #include "storage/cluster_data.h"
 #include "storage/state_digest.h"
 #include "storage/table_writer.h"
@@ -55,9 +56,9 @@ find_leases(Snapshot snapshot, const char *index_name, Datum value, int column, 
 	int64		n = 0;
 
 	table_equal_keys(index, 1, &value, &isnull, &scan_key);
-	scan = index_beginscan(leases, index, snapshot, NULL, 1, 0);
+	scan = checked_scan_begin(leases, index, snapshot, 1);
 	index_rescan(scan, &scan_key, 1, NULL, 0);
-	for (; index_getnext_slot(scan, ForwardScanDirection, slot); n++)
+	for (; checked_scan_next(scan, ForwardScanDirection, slot); n++)
 		*result = DatumGetInt64(slot_getattr(slot, column + 1, &isnull));
 	index_endscan(scan);
 	ExecDropSingleTupleTableSlot(slot);

@@ -39,6 +39,7 @@
  */
 #include "postgres.h"
 
+#include "ipc/damage.h"
 #include "storage/log_store.h"
 
 #include "access/detoast.h"
@@ -46,7 +47,6 @@
 #include "access/tableam.h"
 #include "access/xact.h"
 #include "common/compat.h"
-#include "ipc/node_status.h"
 #include "storage/segment_ring.h"
 #include "storage/table_writer.h"
 #include "utils/memutils.h"
@@ -191,16 +191,16 @@ static void
 note_damage(void *arg)
 {
 	if (geterrcode() == ERRCODE_DATA_CORRUPTED || geterrcode() == ERRCODE_INDEX_CORRUPTED)
-		pg_atomic_write_u32(&progress->lost, LOST_LOG);
+		damage_report(DAMAGE_LOG, "an entry cannot be read");
 }
 
 void
 log_store_report_missing(uint64 index)
 {
-	pg_atomic_write_u32(&progress->lost, LOST_LOG);
-	ereport(ERROR,
-			(errcode(ERRCODE_DATA_CORRUPTED),
-			 errmsg("entry " UINT64_FORMAT " of the Raft log is missing", index)));
+	char	   *evidence = psprintf("entry " UINT64_FORMAT " of the Raft log is missing", index);
+
+	damage_report(DAMAGE_LOG, evidence);
+	damage_raise(evidence);
 }
 
 uint32

@@ -12,6 +12,7 @@
 #include "access/heapam.h"
 #include "access/tableam.h"
 #include "storage/bufmgr.h"
+#include "storage/checked_scan.h"
 #include "storage/smgr.h"
 #include "utils/rel.h"
 
@@ -88,7 +89,7 @@ row_find(IndexScanDesc scan, TupleTableSlot *slot, ItemPointer root)
 	while ((tid = index_getnext_tid(scan, BackwardScanDirection)) != NULL)
 	{
 		*root = *tid;			/* the fetch overwrites it */
-		if (index_fetch_heap(scan, slot))
+		if (checked_scan_fetch(scan, slot))
 			return true;
 	}
 	return false;

@@ -9,6 +9,7 @@
  */
 #include "postgres.h"
 
+#include "storage/history_check.h"
 #include "storage/state_copy.h"
 
 #include "access/htup_details.h"
@@ -296,6 +297,22 @@ receive_rows(const StateSource *source, StatePart part, uint64 floor)
 	return digest;
 }
 
+static void
+check_history(const AppliedPosition *position)
+{
+	const char *gap;
+
+	PushActiveSnapshot(GetLatestSnapshot());
+	gap = history_find_gap(GetActiveSnapshot(), position->floor, NULL, NULL);
+	PopActiveSnapshot();
+	if (gap != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_DATA_CORRUPTED),
+				 errmsg("the history in the received Raft snapshot is incomplete"),
+				 errdetail("Reason: %s.", gap),
+				 errhint("Call store.verify() to find the corrupt members.")));
+}
+
 /* Replace the state, deleting row by row for the sake of those who still read it. */
 void
 state_copy_install(const AppliedPosition *position, const StateSource *source)
@@ -339,4 +356,5 @@ state_copy_install(const AppliedPosition *position, const StateSource *source)
 
 	state_machine_move_to(position);
 	CommandCounterIncrement();
+	check_history(position);
 }

@@ -65,8 +65,8 @@ extern void state_copy_lock(void);
 
 /*
  * Replace the rows of the tables and the applied position.  Malformed rows are
- * an ERROR, and so are resources that do not add up to the digest: a member
- * whose tables are damaged must not pass that on.
+ * an ERROR, and so are resources that do not add up to the digest, and a history
+ * with a gap: a member whose tables are damaged must not pass that on.
  */
 extern void state_copy_install(const AppliedPosition *position, const StateSource *source);
 

@@ -31,6 +31,7 @@ typedef struct TableShape
 {
 	const char *name;			/* of a segment: without its number */
 	int			n_segments;		/* 0: one table, without a number */
+	TablePart	part;
 	char		kind;
 	bool		staged;			/* unlogged, with jsonb as the bytes that it is */
 	int			n_columns;
@@ -109,31 +110,34 @@ static const Column result[] = {
 
 /* Those of consensus first. */
 static const TableShape shapes[] = {
-	{"raft_state", 0, RELKIND_RELATION, false, COLUMNS(state)},
-	{"raft_starts", 0, RELKIND_RELATION, false, COLUMNS(starts)},
-	{"raft_log", 4, RELKIND_RELATION, false, COLUMNS(log_segment)},
-	{"raft_applied", 2, RELKIND_RELATION, false, COLUMNS(applied)},
-	{"resources", 0, RELKIND_RELATION, false, COLUMNS(resources)},
-	{"events", 0, RELKIND_RELATION, false, COLUMNS(events)},
-	{"states", 0, RELKIND_RELATION, false, COLUMNS(states)},
-	{"events_all", 0, RELKIND_RELATION, false, COLUMNS(segment)},
-	{"events", 8, RELKIND_RELATION, false, COLUMNS(segment)},
-	{"keys", 0, RELKIND_RELATION, false, COLUMNS(keys)},
-	{"leases", 0, RELKIND_RELATION, false, COLUMNS(leases)},
-	{"key_events", 0, RELKIND_RELATION, false, COLUMNS(key_events)},
-	{"key_events", 8, RELKIND_RELATION, false, COLUMNS(key_events)},
-	{"raft_copied_resources", 0, RELKIND_RELATION, true, COLUMNS(resources)},
-	{"raft_copied_events", 0, RELKIND_RELATION, true, COLUMNS(segment)},
-	{"raft_copied_keys", 0, RELKIND_RELATION, true, KEYS_STORED, keys},
-	{"raft_copied_leases", 0, RELKIND_RELATION, true, COLUMNS(leases)},
-	{"raft_copied_key_events", 0, RELKIND_RELATION, true, COLUMNS(key_events)},
-	{"cluster_data", 0, RELKIND_RELATION, false, COLUMNS(cluster_data), RELEASE_0_2},
-	{"raft_copied_cluster_data", 0, RELKIND_RELATION, true, COLUMNS(cluster_data), RELEASE_0_2},
-	{"retained_events", 0, RELKIND_RELATION, false, COLUMNS(events), RELEASE_0_2},
-	{"retained_states", 0, RELKIND_RELATION, false, COLUMNS(states), RELEASE_0_2},
-	{"retained_events_all", 0, RELKIND_RELATION, false, COLUMNS(segment), RELEASE_0_2},
-	{"retained_key_events", 0, RELKIND_RELATION, false, COLUMNS(key_events), RELEASE_0_2},
-	{"result", 0, RELKIND_COMPOSITE_TYPE, false, COLUMNS(result)}
+	{"raft_state", 0, PART_LOG, RELKIND_RELATION, false, COLUMNS(state)},
+	{"raft_starts", 0, PART_LOG, RELKIND_RELATION, false, COLUMNS(starts)},
+	{"raft_log", 4, PART_LOG, RELKIND_RELATION, false, COLUMNS(log_segment)},
+	{"raft_applied", 2, PART_STATE, RELKIND_RELATION, false, COLUMNS(applied)},
+	{"resources", 0, PART_STATE, RELKIND_RELATION, false, COLUMNS(resources)},
+	{"events", 0, PART_HISTORY, RELKIND_RELATION, false, COLUMNS(events)},
+	{"states", 0, PART_HISTORY, RELKIND_RELATION, false, COLUMNS(states)},
+	{"events_all", 0, PART_HISTORY, RELKIND_RELATION, false, COLUMNS(segment)},
+	{"events", 8, PART_HISTORY, RELKIND_RELATION, false, COLUMNS(segment)},
+	{"keys", 0, PART_STATE, RELKIND_RELATION, false, COLUMNS(keys)},
+	{"leases", 0, PART_STATE, RELKIND_RELATION, false, COLUMNS(leases)},
+	{"key_events", 0, PART_HISTORY, RELKIND_RELATION, false, COLUMNS(key_events)},
+	{"key_events", 8, PART_HISTORY, RELKIND_RELATION, false, COLUMNS(key_events)},
+	{"raft_copied_resources", 0, PART_NONE, RELKIND_RELATION, true, COLUMNS(resources)},
+	{"raft_copied_events", 0, PART_NONE, RELKIND_RELATION, true, COLUMNS(segment)},
+	{"raft_copied_keys", 0, PART_NONE, RELKIND_RELATION, true, KEYS_STORED, keys},
+	{"raft_copied_leases", 0, PART_NONE, RELKIND_RELATION, true, COLUMNS(leases)},
+	{"raft_copied_key_events", 0, PART_NONE, RELKIND_RELATION, true, COLUMNS(key_events)},
+	{"cluster_data", 0, PART_STATE, RELKIND_RELATION, false, COLUMNS(cluster_data), RELEASE_0_2},
+	{"raft_copied_cluster_data", 0, PART_NONE, RELKIND_RELATION, true, COLUMNS(cluster_data),
+	RELEASE_0_2},
+	{"retained_events", 0, PART_HISTORY, RELKIND_RELATION, false, COLUMNS(events), RELEASE_0_2},
+	{"retained_states", 0, PART_HISTORY, RELKIND_RELATION, false, COLUMNS(states), RELEASE_0_2},
+	{"retained_events_all", 0, PART_HISTORY, RELKIND_RELATION, false, COLUMNS(segment),
+	RELEASE_0_2},
+	{"retained_key_events", 0, PART_HISTORY, RELKIND_RELATION, false, COLUMNS(key_events),
+	RELEASE_0_2},
+	{"result", 0, PART_NONE, RELKIND_COMPOSITE_TYPE, false, COLUMNS(result)}
 };
 
 #define N_OF_CONSENSUS 4
@@ -169,6 +173,41 @@ shape_n_columns(const char *table)
 	const TableShape *shape = find_shape(table);
 
 	return shape ? shape->n_columns : 0;
+}
+
+TablePart
+shape_part(const char *table)
+{
+	const TableShape *shape = find_shape(table);
+
+	return shape ? shape->part : PART_NONE;
+}
+
+List *
+shape_tables(void)
+{
+	List	   *names = NIL;
+
+	for (int i = 0; i < lengthof(shapes); i++)
+	{
+		const TableShape *shape = &shapes[i];
+
+		if (shape->part == PART_NONE || shape->since > release_installed())
+			continue;
+		if (shape->n_segments == 0)
+			names = lappend(names, pstrdup(shape->name));
+		for (int k = 0; k < shape->n_segments; k++)
+			names = lappend(names, psprintf("%s_%d", shape->name, k));
+	}
+	return names;
+}
+
+bool
+shape_is_installed(Relation table)
+{
+	return find_shape(RelationGetRelationName(table)) != NULL &&
+		RelationGetNamespace(table) == get_namespace_oid(STORE_SCHEMA, true) &&
+		settings_in_store_database();
 }
 
 bool

@@ -14,7 +14,27 @@
 #define STORE_TABLE_SHAPE_H
 
 #include "common/store.h"
+#include "nodes/pg_list.h"
 #include "utils/relcache.h"
+
+/* What a table is for.  The values can be combined. */
+typedef enum TablePart
+{
+	PART_NONE = 0,				/* it holds nothing that lasts */
+	PART_STATE = 1 << 0,		/* resources, keys, leases, and the applied position */
+	PART_HISTORY = 1 << 1,
+	PART_LOG = 1 << 2			/* the Raft log, the vote, and the members' incarnations */
+} TablePart;
+
+#define ALL_PARTS	(PART_STATE | PART_HISTORY | PART_LOG)
+
+extern TablePart shape_part(const char *table);
+
+/* Return the names of the installed tables that belong to a part.  Needs a transaction. */
+extern List *shape_tables(void);
+
+/* Tell whether a relation is a table of this server's store. */
+extern bool shape_is_installed(Relation table);
 
 /* Return how many columns store.NAME has; 0: the store has no such table. */
 extern int	shape_n_columns(const char *table);

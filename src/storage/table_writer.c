@@ -35,6 +35,7 @@
  */
 #include "postgres.h"
 
+#include "storage/checked_scan.h"
 #include "storage/table_writer.h"
 
 #include "access/detoast.h"
@@ -579,7 +580,7 @@ table_writer_find(TableWriter *writer, Relation index, Datum *keys, bool *isnull
 		writer->scan = NULL;
 	}
 	if (writer->scan == NULL)
-		writer->scan = index_beginscan(writer->rel, index, SnapshotSelf, NULL, n_keys, 0);
+		writer->scan = checked_scan_begin(writer->rel, index, SnapshotSelf, n_keys);
 	table_equal_keys(index, n_keys, keys, isnull, arguments);
 	index_rescan(writer->scan, arguments, n_keys, NULL, 0);
 	found = row_find(writer->scan, writer->found, &writer->root);
@@ -626,9 +627,15 @@ open_ordered(TableReader *reader, Oid table, Snapshot snapshot, ScanKey keys, in
 {
 	open_for_reading(reader, table, snapshot);
 	reader->primary_key = index_open(table_primary_key(reader->table), AccessShareLock);
-	reader->ordered = index_beginscan(reader->table, reader->primary_key, reader->snapshot,
-									  NULL, n_keys, 0);
+	reader->ordered = checked_scan_begin(reader->table, reader->primary_key, reader->snapshot,
+										 n_keys);
 	index_rescan(reader->ordered, keys, n_keys, NULL, 0);
+}
+
+void
+table_reader_open_all(TableReader *reader, Oid table, Snapshot snapshot)
+{
+	open_ordered(reader, table, snapshot, NULL, 0);
 }
 
 void
@@ -667,7 +674,7 @@ table_reader_next(TableReader *reader, ScanDirection direction)
 		MemoryContextReset(reader->row_context);
 	if (reader->pages != NULL ?
 		!table_scan_getnextslot(reader->pages, direction, reader->slot) :
-		!index_getnext_slot(reader->ordered, direction, reader->slot))
+		!checked_scan_next(reader->ordered, direction, reader->slot))
 		return false;
 	slot_getallattrs(reader->slot);
 	return true;

@@ -172,6 +172,9 @@ extern void table_reader_open_at(TableReader *reader, Oid table, Snapshot snapsh
 extern void table_reader_open_between(TableReader *reader, Oid table, Snapshot snapshot,
 									  int64 after, int64 upto);
 
+/* Do so for all rows, in the order of any primary key. */
+extern void table_reader_open_all(TableReader *reader, Oid table, Snapshot snapshot);
+
 /* Do so for the rows before that one. */
 extern void table_reader_open_below(TableReader *reader, Oid table, Snapshot snapshot,
 									uint64 limit);

@@ -29,6 +29,7 @@
 #include <sched.h>
 
 #include "common/clock.h"
+#include "ipc/damage.h"
 #include "protocol/command.h"
 #include "workers/deletion_worker.h"
 #include "workers/housekeeping.h"
@@ -75,9 +76,6 @@ StaticAssertDecl(BATCH_ENTRIES < MIN_DELETION_GAP, "no batch may reach an index 
  * if another one is idle.  So we yield after so many entries.
  */
 #define YIELD_ENTRIES	8
-
-/* How often to look whether the raft worker has detached a node that lost rows. */
-#define LOSS_LOOK_MS	100
 
 /* What to tell a backend once the batch has committed. */
 typedef struct ProposalAnswer
@@ -295,7 +293,7 @@ publish(const WatchSet *changes)
 static uint32
 batch_entries(void)
 {
-	return pg_atomic_read_u32(&progress->lost) == LOST_LOG ? 1 : BATCH_ENTRIES;
+	return damage_is_reported(DAMAGE_ANY) ? 1 : BATCH_ENTRIES;
 }
 
 /*
@@ -539,21 +537,15 @@ start_from(const Opening *opening)
 	request_wake_applied(worker.applied);
 }
 
-/*
- * Stop for good: the next entries cannot be read.  The raft worker detaches
- * this node, and an operator begins a new epoch.
- */
+/* Stop until the member is repaired or replaced, which begins a new epoch. */
 static void
 stay_out(const char *loss)
 {
-	status_set_problem(WORKER_APPLY, HEALTH_ROWS_LOST, loss);
 	ereport(WARNING, (errcode(ERRCODE_DATA_CORRUPTED), errmsg_internal("%s", loss)));
-	pg_atomic_write_u32(&progress->lost, LOST_ROWS);
+	damage_report(DAMAGE_DATA, loss);
 	for (;;)
 	{
-		if (!status_is_detached())
-			status_wake(WORKER_RAFT);
-		worker_sleep(status_is_detached() ? -1 : LOSS_LOOK_MS);
+		worker_sleep(-1);
 		worker_check();
 	}
 }

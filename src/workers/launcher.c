@@ -7,7 +7,7 @@
  * connects to no database, so it can see that store.database does not exist and
  * wait for it, where a worker could only fail.  A worker that ends, for whatever
  * reason, is started again, at most once a second.  The resolver and the copy,
- * etcd and cluster workers are started only when there is something for them to do.
+ * etcd, cluster and check workers are started only when they have something to do.
  * The flush worker only saves time, so it runs only while no other lacks a slot.
  *
  * As it waits for nothing, it also looks whether the others get on, and which
@@ -43,6 +43,7 @@
 #include "utils/guc.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
+#include "workers/check_worker.h"
 
 #define RESTART_MS			1000
 #define SLOT_RETRY_MS		5000
@@ -68,6 +69,7 @@ static WorkerEntry workers[] = {
 	{WORKER_ETCD, "store etcd worker", "store_etcd_main", NULL, 0},
 	{WORKER_CLUSTER, "store cluster worker", "store_cluster_main", NULL, 0},
 	{WORKER_DELETION, "store deletion worker", "store_deletion_main", NULL, 0},
+	{WORKER_CHECK, "store check worker", "store_check_main", NULL, 0},
 	{WORKER_FLUSH, "store flush worker", "store_flush_main", NULL, 0}
 };
 
@@ -170,6 +172,14 @@ is_check_due(uint64 now)
 		 node.problems[PROBLEM_MEMBER_CHECK][0] != '\0');
 }
 
+static bool
+is_repair_due(uint64 now)
+{
+	return (pg_atomic_read_u32(&progress->may_need_repair) || damage_log_is_open()) &&
+		(status_is_active() || status_is_detached()) &&
+		now >= pg_atomic_read_u64(&progress->repair_due_ms);
+}
+
 /* Tell whether there is something to do for this worker, not before *start_at. */
 static bool
 is_needed(WorkerEntry *entry, uint64 now)
@@ -182,7 +192,9 @@ is_needed(WorkerEntry *entry, uint64 now)
 	if (entry->kind == WORKER_ETCD)
 		return store_etcd_listen[0] != '\0';
 	if (entry->kind == WORKER_CLUSTER)
-		return standing_joins_by_itself() || is_check_due(now);
+		return standing_joins_by_itself() || is_repair_due(now) || is_check_due(now);
+	if (entry->kind == WORKER_CHECK)
+		return check_worker_is_due(now);
 	if (entry->kind == WORKER_DELETION)
 		return deletion_status().phase == DELETION_WANTED;
 	if (entry->kind != WORKER_COPY)
@@ -324,6 +336,7 @@ store_launcher_main(Datum arg)
 			ProcessConfigFile(PGC_SIGHUP);
 			pg_atomic_fetch_add_u32(&progress->reloads, 1);
 			pg_atomic_write_u64(&progress->check_due_ms, 0);
+			pg_atomic_write_u64(&progress->repair_due_ms, 0);
 		}
 
 		if (all_running() || database_exists())

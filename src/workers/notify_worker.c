@@ -46,6 +46,7 @@
 #include "executor/spi.h"
 #include "ipc/read_index.h"
 #include "lib/stringinfo.h"
+#include "storage/checked_scan.h"
 #include "workers/listen_rights.h"
 #include "storage/key_store.h"
 #include "storage/history_jump.h"
@@ -667,6 +668,7 @@ publish_batch(void)
 	if (delay > 0)
 		return delay;
 	SPI_connect();
+	checked_scan_prefer();
 	prepare_plans();
 	update_shapes();
 	args[0] = Int64GetDatum((int64) worker.notified);

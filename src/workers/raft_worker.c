@@ -19,11 +19,13 @@
  */
 #include "workers/worker_start.h"
 
+#include "cluster/apply_health.h"
 #include "common/clock.h"
 #include "common/pg_prng.h"
 #include "common/release.h"
 #include "cluster/divergence.h"
 #include "cluster/disk_health.h"
+#include "ipc/damage.h"
 #include "replication/forward.h"
 #include "cluster/address_discovery.h"
 #include "ipc/raft_queue.h"
@@ -509,7 +511,7 @@ compare_states(void)
 										Min(worker.applied_index, log_flush_durable()),
 										worker.now_ms);
 
-	if ((index == 0 && !pg_atomic_read_u32(&progress->lost)) || worker.removed)
+	if ((index == 0 && !damage_is_reported(DAMAGE_ANY)) || worker.removed)
 		return;
 	if (worker.diverged_ms == 0)
 	{
@@ -649,6 +651,18 @@ watch_space(void)
 		return;
 	new_event(RAFT_TRANSFER_REQUESTED)->u.peer.peer = successor;
 	step(NULL);
+}
+
+/* Hand over if this leader cannot apply. */
+static void
+watch_applying(void)
+{
+	if (worker.update.state != RAFT_LEADER ||
+		!apply_health_should_hand_over(worker.now_ms, worker.options.election_timeout_ms))
+		return;
+	new_event(RAFT_TRANSFER_REQUESTED)->u.peer.peer = 0;
+	if (step(NULL) == RAFT_OK)
+		ereport(LOG, (errmsg("handing leadership over, because this node cannot apply entries")));
 }
 
 /* Carry out what was gathered, and what the core says to what became durable. */
@@ -794,6 +808,7 @@ run_once(void)
 	promote_learner();
 	raise_version();
 	watch_space();
+	watch_applying();
 	tend_members();
 	compare_states();
 
@@ -851,6 +866,7 @@ open_node(void)
 	if (damage != NULL || opening->problem != NULL)
 		recovery_run_detached(opening->problem, damage);
 	pg_atomic_write_u32(&progress->divergence, DIVERGENCE_NONE);
+	pg_atomic_write_u32(&progress->may_need_repair, false);
 	pg_atomic_write_u32(&progress->standing, standing_of(&contents->state));
 
 	memcpy(&cluster, &contents->state.cluster_id, sizeof(cluster));

@@ -131,7 +131,7 @@ my $before = values_of($node);
 my $cluster_id = $node->safe_psql('postgres', 'SELECT cluster_id FROM store.status');
 my $bindir = $node->config_data('--bindir');
 
-$new->init(extra => [ '-E', 'UTF8', '--locale=C.UTF-8', '-U', 'postgres' ]);
+$new->init(extra => [ '-k', '-E', 'UTF8', '--locale=C.UTF-8', '-U', 'postgres' ]);
 $new->append_conf('postgresql.conf', "shared_preload_libraries = 'store'\n");
 note($node->pg_version . ' to ' . $new->pg_version);
 $node->stop;

@@ -131,7 +131,7 @@ local $ENV{SOURCES} = $top;
 local $ENV{TEMPLATE} = PostgreSQL::Test::Utils::tempdir() . '/template';
 append_to_file("$ENV{TEMPLATE}.password", "not-a-secret\n");
 system_or_bail('initdb', '-D', $ENV{TEMPLATE}, "--pwfile=$ENV{TEMPLATE}.password",
-	qw(--auth=scram-sha-256 -E UTF8 --locale=C.UTF-8 -N));
+	qw(--auth=scram-sha-256 -k -E UTF8 --locale=C.UTF-8 -N));
 my $hba = slurp_file("$ENV{TEMPLATE}/pg_hba.conf");
 unlink "$ENV{TEMPLATE}/pg_hba.conf" or die "could not remove pg_hba.conf: $!";
 append_to_file("$ENV{TEMPLATE}/pg_hba.conf", 'local all ' . getpwuid($<) . " peer\n$hba");

@@ -152,7 +152,7 @@ for my $way (sort keys %way)
 	{
 		my $node = PostgreSQL::Test::Cluster->new(lc "${way}_$language");
 
-		$node->init(extra => [ '-E', 'UTF8', '--locale', @{ $locale{$language} } ]);
+		$node->init(extra => [ '-k', '-E', 'UTF8', '--locale', @{ $locale{$language} } ]);
 		append_to_file($node->data_dir . '/pg_hba.conf', "host all all ::1/128 trust\n");
 		$node->append_conf('postgresql.conf',
 			sprintf("shared_preload_libraries = 'store'\n$way{$way}", $node->host));

@@ -147,7 +147,7 @@ sub init_data_folder
 	};
 	$node->init(
 		allows_streaming => $params{allows_streaming},
-		extra => [ '-E', 'UTF8', '--locale=C.UTF-8', '-U', 'postgres' ],
+		extra => [ '--data-checksums', '-E', 'UTF8', '--locale=C.UTF-8', '-U', 'postgres' ],
 		auth_extra => [ '--create-role', 'peer' ]);
 	return;
 }

@@ -1,0 +1,21 @@
+/*-------------------------------------------------------------------------
+ *
+ * integrity_status.h
+ *	  What store.health() says about the integrity check.
+ *
+ * Copyright (c) 2026, store contributors
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef STORE_INTEGRITY_STATUS_H
+#define STORE_INTEGRITY_STATUS_H
+
+#include "common/problem.h"
+
+/* Return warnings about damage that could go unnoticed. */
+extern List *integrity_status_problems(void);
+
+/* Return a clause that says when the last check completed, or an empty string. */
+extern const char *integrity_status_describe(void);
+
+#endif							/* STORE_INTEGRITY_STATUS_H */

@@ -1,0 +1,22 @@
+/*-------------------------------------------------------------------------
+ *
+ * verify.h
+ *	  Comparing the tables of the members.
+ *
+ * Copyright (c) 2026, store contributors
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef STORE_VERIFY_H
+#define STORE_VERIFY_H
+
+#include "common/store.h"
+#include "lib/stringinfo.h"
+
+/*
+ * Count the voters, except one, whose rows and history are complete and agree, up to an index
+ * that includes every acknowledged write.  Each of the others appends "; " and its problem.
+ */
+extern uint32 verify_count_sound_voters(const char *excluded, StringInfo problems);
+
+#endif							/* STORE_VERIFY_H */

@@ -1,0 +1,51 @@
+/*-------------------------------------------------------------------------
+ *
+ * apply_health.c
+ *	  When a leader that cannot apply entries hands over.
+ *
+ * Copyright (c) 2026, store contributors
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "cluster/apply_health.h"
+
+#include "ipc/node_status.h"
+
+/* An entry may fail on every member, and then each transfer only disturbs the clients. */
+#define MAX_PAUSE_MS	60000
+
+static struct
+{
+	uint64		index;			/* after which applying is stuck */
+	uint64		pause_ms;		/* before the next transfer; it doubles */
+	uint64		due_ms;
+}			stuck;
+
+/* The launcher ends a session whose lock blocks the worker, but not a prepared transaction. */
+static bool
+cannot_apply(void)
+{
+	TimestampTz since = status_worker_waits_since(WORKER_APPLY);
+
+	return status_copy()->problems[WORKER_APPLY][0] != '\0' ||
+		(since != 0 && (GetCurrentTimestamp() - since) / 1000 >
+		 2 * (int64) store_max_apply_delay + store_election_timeout);
+}
+
+bool
+apply_health_should_hand_over(uint64 now_ms, uint64 election_timeout_ms)
+{
+	uint64		applied = pg_atomic_read_u64(&progress->applied_index);
+
+	if (applied != stuck.index || applied >= pg_atomic_read_u64(&progress->commit_index))
+	{
+		stuck.index = applied;
+		stuck.pause_ms = election_timeout_ms;
+		stuck.due_ms = now_ms + stuck.pause_ms;
+	}
+	if (now_ms < stuck.due_ms || !cannot_apply())
+		return false;
+	stuck.pause_ms = Min(2 * stuck.pause_ms, MAX_PAUSE_MS);
+	stuck.due_ms = now_ms + stuck.pause_ms;
+	return true;
+}

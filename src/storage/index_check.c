@@ -1,0 +1,216 @@
+/*-------------------------------------------------------------------------
+ *
+ * index_check.c
+ *	  Checking that an index is well-formed, and has the rows of its table.
+ *
+ * B-trees are left to amcheck.  Its library is called directly, so that its extension need
+ * not be created in the user's database.  It does not check a GIN index against its table.
+ *
+ * Copyright (c) 2026, store contributors
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "storage/index_check.h"
+
+#include <unistd.h>
+
+#include "access/gin_private.h"
+#include "access/table.h"
+#include "catalog/pg_am.h"
+#include "catalog/pg_type.h"
+#include "common/compat.h"
+#include "executor/spi.h"
+#include "miscadmin.h"
+#include "storage/bufmgr.h"
+#include "storage/table_shape.h"
+#include "utils/builtins.h"
+#include "utils/guc.h"
+#include "utils/lsyscache.h"
+#include "utils/rel.h"
+
+/* Distinct values that one check looks up in a GIN index. */
+#define SAMPLE_SIZE 1000
+
+bool
+index_check_has_amcheck(void)
+{
+	return access(psprintf("%s/amcheck.so", pkglib_path), R_OK) == 0;
+}
+
+static void
+check_btree(Relation index)
+{
+	static PGFunction bt_index_check = NULL;
+
+	if (bt_index_check == NULL && index_check_has_amcheck())
+		bt_index_check = (PGFunction) load_external_function("$libdir/amcheck", "bt_index_check",
+															 true, NULL);
+	if (bt_index_check != NULL)
+		(void) DirectFunctionCall2(bt_index_check, ObjectIdGetDatum(RelationGetRelid(index)),
+								   BoolGetDatum(true));
+}
+
+/* ------------------------------------------------------------------------
+ * GIN
+ * ------------------------------------------------------------------------
+ */
+
+/* Return the blocks that a page links to, some of which may be InvalidBlockNumber. */
+static List *
+links_of(Page page, BlockNumber block)
+{
+	List	   *links;
+
+	if (block == GIN_METAPAGE_BLKNO)
+		return list_make2_oid(GinPageGetMeta(page)->head, GinPageGetMeta(page)->tail);
+	if (GinPageIsDeleted(page))
+		return NIL;
+	links = list_make1_oid(GinPageGetOpaque(page)->rightlink);
+	if (GinPageIsList(page) || (GinPageIsData(page) && GinPageIsLeaf(page)))
+		return links;
+	if (GinPageIsData(page))
+	{
+		for (OffsetNumber i = FirstOffsetNumber; i <= GinPageGetOpaque(page)->maxoff; i++)
+			links = lappend_oid(links,
+								PostingItemGetBlockNumber(GinDataPageGetPostingItem(page, i)));
+		return links;
+	}
+	for (OffsetNumber i = FirstOffsetNumber; i <= PageGetMaxOffsetNumber(page); i++)
+	{
+		IndexTuple	entry = (IndexTuple) PageGetItem(page, PageGetItemId(page, i));
+
+		if (!GinPageIsLeaf(page))
+			links = lappend_oid(links, GinGetDownlink(entry));
+		else if (GinIsPostingTree(entry))
+			links = lappend_oid(links, GinGetPostingTree(entry));
+	}
+	return links;
+}
+
+/* Tell whether a page is initialized, and get its links if they are wanted. */
+static bool
+read_gin_page(Relation index, BlockNumber block, BufferAccessStrategy strategy, List **links)
+{
+	Buffer		buffer = ReadBufferExtended(index, MAIN_FORKNUM, block, RBM_NORMAL, strategy);
+	bool		is_initialized;
+
+	LockBuffer(buffer, GIN_SHARE);
+	is_initialized = !PageIsNew(BufferGetPage(buffer));
+	if (is_initialized && links != NULL)
+		*links = links_of(BufferGetPage(buffer), block);
+	UnlockReleaseBuffer(buffer);
+	return is_initialized;
+}
+
+static void
+require_pages(Relation index, List *blocks, BufferAccessStrategy strategy)
+{
+	for (int i = 0; i < list_length(blocks); i++)
+	{
+		BlockNumber block = list_nth_oid(blocks, i);
+
+		if (BlockNumberIsValid(block) && !read_gin_page(index, block, strategy, NULL))
+			ereport(ERROR,
+					(errcode(ERRCODE_INDEX_CORRUPTED),
+					 errmsg("index \"%s\" contains unexpected zero page at block %u",
+							RelationGetRelationName(index), block)));
+	}
+	list_free(blocks);
+}
+
+/* A crash can leave unused pages of zeros, so only those with a link to them count. */
+static void
+check_gin_links(Relation index)
+{
+	BufferAccessStrategy strategy = GetAccessStrategy(BAS_BULKREAD);
+	BlockNumber n_blocks = RelationGetNumberOfBlocks(index);
+
+	require_pages(index, list_make2_oid(GIN_METAPAGE_BLKNO, GIN_ROOT_BLKNO), strategy);
+	for (BlockNumber block = 0; block < n_blocks; block++)
+	{
+		List	   *links = NIL;
+
+		CHECK_FOR_INTERRUPTS();
+		(void) read_gin_page(index, block, strategy, &links);
+		require_pages(index, links, strategy);
+	}
+}
+
+static void
+set_option(const char *name, const char *value)
+{
+	(void) set_config_option(name, value, PGC_USERSET, PGC_S_SESSION, GUC_ACTION_LOCAL, true, 0,
+							 false);
+}
+
+static void
+plan_by_gin(bool by_gin)
+{
+	set_option("enable_bitmapscan", by_gin ? "on" : "off");
+	set_option("enable_seqscan", by_gin ? "off" : "on");
+}
+
+static Datum
+column_of(const SPITupleTable *rows, uint64 row, int column)
+{
+	bool		isnull;
+
+	return SPI_getbinval(rows->vals[row], rows->tupdesc, column, &isnull);
+}
+
+/* Count the rows with each of some values, in the table and through the index. */
+static void
+check_gin_sample(Relation index, uint32 seed)
+{
+	Oid			oid = index->rd_index->indrelid;
+	const char *table = quote_identifier(get_rel_name(oid));
+	const char *column = quote_identifier(get_attname(oid, index->rd_index->indkey.values[0],
+													  false));
+	SPITupleTable *sample;
+	SPIPlanPtr	lookup;
+
+	SetUserIdAndSecContext(index->rd_rel->relowner,
+						   SECURITY_LOCAL_USERID_CHANGE | SECURITY_RESTRICTED_OPERATION);
+	set_option("search_path", "pg_catalog, pg_temp");
+	set_option("jit", "off");
+	set_option("enable_indexscan", "off");
+	set_option("max_parallel_workers_per_gather", "0");
+	set_option("plan_cache_mode", "force_generic_plan");
+	set_option("gin_fuzzy_search_limit", "0");
+	SPI_connect();
+	plan_by_gin(false);
+	if (SPI_execute(psprintf("SELECT %2$s, count(*) FROM ONLY store.%1$s WHERE %2$s IS NOT NULL"
+							 " GROUP BY 1 ORDER BY jsonb_hash_extended(%2$s, %3$u) LIMIT %4$d",
+							 table, column, seed, SAMPLE_SIZE), true, 0) != SPI_OK_SELECT)
+		elog(ERROR, "could not read table \"%s\"", table);
+	sample = SPI_tuptable;
+
+	plan_by_gin(true);
+	lookup = SPI_prepare(psprintf("SELECT count(*) FROM ONLY store.%1$s"
+								  " WHERE %2$s @> $1 AND %2$s = $1", table, column),
+						 1, (Oid[]) {JSONBOID});
+	for (uint64 i = 0; i < sample->numvals; i++)
+	{
+		if (SPI_execute_plan(lookup, (Datum[]) {column_of(sample, i, 1)}, NULL, true, 0) < 0)
+			elog(ERROR, "could not read table \"%s\"", table);
+		if (DatumGetInt64(column_of(SPI_tuptable, 0, 1)) != DatumGetInt64(column_of(sample, i, 2)))
+			ereport(ERROR,
+					(errcode(ERRCODE_INDEX_CORRUPTED),
+					 errmsg("index \"%s\" lacks rows of its table",
+							RelationGetRelationName(index))));
+		SPI_freetuptable(SPI_tuptable);
+	}
+	SPI_finish();
+}
+
+void
+index_check(Relation index, uint32 seed)
+{
+	if (index->rd_rel->relam == BTREE_AM_OID)
+		check_btree(index);
+	else if (index->rd_rel->relam == GIN_AM_OID)
+	{
+		check_gin_links(index);
+		check_gin_sample(index, seed);
+	}
+}
