@@ -28,7 +28,10 @@
 #define URGENT_TIME_SHARE	10
 
 /* After a long rest it may work for so long at once, which is all that a small store needs. */
-#define BURST_MS	1000
+#define BURST_MS	3000
+
+/* A step is charged its CPU time, or this part of its duration if that is more. */
+#define WAIT_SHARE	3
 
 /* Less than deadlock_timeout, so that no other process loses a deadlock with this one. */
 #define LOCK_TIMEOUT	"100ms"
@@ -166,6 +169,7 @@ static bool
 advance(CheckSchedule *schedule)
 {
 	uint64		start_ms = monotonic_ms();
+	uint64		start_cpu_us = processor_us();
 	bool		is_done;
 	uint64		work_ms;
 
@@ -175,7 +179,8 @@ advance(CheckSchedule *schedule)
 	check_status_set_schedule(schedule);
 
 	is_done = try_step(schedule);
-	work_ms = monotonic_ms() - start_ms;
+	work_ms = Max((processor_us() - start_cpu_us + 500) / 1000,
+				  (monotonic_ms() - start_ms) / WAIT_SHARE);
 	if (schedule->is_urgent)
 		schedule->next_urgent_ms = Max(schedule->next_urgent_ms, start_ms) +
 			work_ms * URGENT_TIME_SHARE;

@@ -130,7 +130,11 @@ sub server
 sub init_data_folder
 {
 	my ($node, %params) = @_;
-	my $template = $ENV{STORE_INITDB_TEMPLATE} // "$ENV{TESTDATADIR}/template";
+	my @options = ('--data-checksums', '-E', 'UTF8', '--locale=C.UTF-8', '-U', 'postgres');
+
+	# A workshop outlives a change of the options.
+	my $template = ($ENV{STORE_INITDB_TEMPLATE} // "$ENV{TESTDATADIR}/template")
+	  . unpack('%32W*', "@options");
 	my $run = \&PostgreSQL::Test::Utils::system_or_bail;
 
 	no warnings 'redefine';
@@ -147,7 +151,7 @@ sub init_data_folder
 	};
 	$node->init(
 		allows_streaming => $params{allows_streaming},
-		extra => [ '--data-checksums', '-E', 'UTF8', '--locale=C.UTF-8', '-U', 'postgres' ],
+		extra => \@options,
 		auth_extra => [ '--create-role', 'peer' ]);
 	return;
 }
