@@ -176,6 +176,7 @@ SET ROLE regress_store_default;
 SELECT relname AS "shown to a role without a policy", pg_temp.count_rows(oid)
 FROM pg_class WHERE relnamespace = 'store'::regnamespace AND relkind IN ('r', 'v')
 	AND pg_temp.count_rows(oid) > 0 AND relname !~ '^stat|^members$|^member_config$|^problems$'
+	AND relname <> 'integrity'
 ORDER BY 1;
 SELECT count(*) AS statistics FROM pg_stats WHERE schemaname = 'store';
 -- not by an operator that looks at rows before the view has judged them, either

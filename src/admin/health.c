@@ -327,10 +327,7 @@ store_health(PG_FUNCTION_ARGS)
 	Row			row = {0};
 
 	row_put_text(&row, severity_name(severity));
-	if (severity != SEVERITY_OK)
-		row_put_text(&row, summarize(&health));
-	else
-		row_put_text(&row, psprintf("%s%s", describe_role(&reading->node),
-									integrity_status_describe()));
+	row_put_text(&row,
+				 severity == SEVERITY_OK ? describe_role(&reading->node) : summarize(&health));
 	return row_return(fcinfo, &row);
 }

@@ -182,14 +182,3 @@ integrity_status_problems(void)
 										  OVERDUE_HOURS));
 	return problems;
 }
-
-const char *
-integrity_status_describe(void)
-{
-	TimestampTz completed_at = check_status_record().completed_at;
-
-	if (completed_at == 0 || RecoveryInProgress())
-		return "";
-	return psprintf("; last integrity check at %s",
-					timestamptz_to_str(completed_at - completed_at % USECS_PER_SEC));
-}

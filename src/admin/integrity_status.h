@@ -15,7 +15,4 @@
 /* Return warnings about damage that could go unnoticed. */
 extern List *integrity_status_problems(void);
 
-/* Return a clause that says when the last check completed, or an empty string. */
-extern const char *integrity_status_describe(void);
-
 #endif							/* STORE_INTEGRITY_STATUS_H */

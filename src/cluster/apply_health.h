@@ -15,7 +15,8 @@
 
 #include "common/store.h"
 
-/* Tell a leader's raft worker whether to try a transfer now. */
-extern bool apply_health_should_hand_over(uint64 now_ms, uint64 election_timeout_ms);
+/* Tell the raft worker whether to try a transfer now.  Any member that is stuck gets a check. */
+extern bool apply_health_should_hand_over(bool is_leader, uint64 now_ms,
+										  uint64 election_timeout_ms);
 
 #endif							/* STORE_APPLY_HEALTH_H */

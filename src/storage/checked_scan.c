@@ -24,6 +24,7 @@
 #include "nodes/nodeFuncs.h"
 #include "optimizer/plancat.h"
 #include "storage/bufmgr.h"
+#include "storage/index_check.h"
 #include "storage/table_shape.h"
 #include "utils/datum.h"
 #include "utils/guc.h"
@@ -184,13 +185,23 @@ checked_scan_prefer(void)
 }
 
 /* Users' indexes and tables are not the store's business, whatever their names. */
-static void
-attach_if_own(Relation table, Relation index)
+static bool
+is_own(Relation index)
 {
-	const char *name = RelationGetRelationName(table);
+	Relation	table = index != NULL ? RelationIdGetRelation(index->rd_index->indrelid) : NULL;
+	bool		result = table != NULL &&
+		shape_has_index(RelationGetRelationName(table), RelationGetRelationName(index)) &&
+		shape_is_installed(table);
 
-	if (index != NULL && index->rd_indam != &checked_btree &&
-		shape_has_index(name, RelationGetRelationName(index)) && shape_is_installed(table))
+	if (table != NULL)
+		RelationClose(table);
+	return result;
+}
+
+static void
+attach_if_own(Relation index)
+{
+	if (index != NULL && index->rd_indam != &checked_btree && is_own(index))
 		attach(index);
 }
 
@@ -198,11 +209,12 @@ static bool
 attach_to_plan(PlanState *node, void *context)
 {
 	if (IsA(node, IndexScanState))
-		attach_if_own(((ScanState *) node)->ss_currentRelation,
-					  ((IndexScanState *) node)->iss_RelationDesc);
+		attach_if_own(((IndexScanState *) node)->iss_RelationDesc);
 	else if (IsA(node, IndexOnlyScanState))
-		attach_if_own(((ScanState *) node)->ss_currentRelation,
-					  ((IndexOnlyScanState *) node)->ioss_RelationDesc);
+		attach_if_own(((IndexOnlyScanState *) node)->ioss_RelationDesc);
+	else if (IsA(node, BitmapIndexScanState) &&
+			 is_own(((BitmapIndexScanState *) node)->biss_RelationDesc))
+		index_check_gin_start(((BitmapIndexScanState *) node)->biss_RelationDesc);
 	return planstate_tree_walker(node, attach_to_plan, context);
 }
 
@@ -225,7 +237,7 @@ on_relation_info(PlannerInfo *root, Oid oid, bool is_parent, RelOptInfo *rel)
 		{
 			Relation	index = RelationIdGetRelation(info->indexoid);
 
-			attach_if_own(table, index);
+			attach_if_own(index);
 			if (index != NULL)
 				RelationClose(index);
 		}

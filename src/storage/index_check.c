@@ -15,14 +15,12 @@
 #include <unistd.h>
 
 #include "access/gin_private.h"
-#include "access/table.h"
 #include "catalog/pg_am.h"
 #include "catalog/pg_type.h"
 #include "common/compat.h"
 #include "executor/spi.h"
 #include "miscadmin.h"
 #include "storage/bufmgr.h"
-#include "storage/table_shape.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/lsyscache.h"
@@ -118,14 +116,30 @@ require_pages(Relation index, List *blocks, BufferAccessStrategy strategy)
 	list_free(blocks);
 }
 
-/* A crash can leave unused pages of zeros, so only those with a link to them count. */
-static void
-check_gin_links(Relation index)
+void
+index_check_gin_start(Relation index)
 {
-	BufferAccessStrategy strategy = GetAccessStrategy(BAS_BULKREAD);
-	BlockNumber n_blocks = RelationGetNumberOfBlocks(index);
+	List	   *pending = NIL;
 
-	require_pages(index, list_make2_oid(GIN_METAPAGE_BLKNO, GIN_ROOT_BLKNO), strategy);
+	if (index->rd_rel->relam != GIN_AM_OID)
+		return;
+	if (!read_gin_page(index, GIN_METAPAGE_BLKNO, NULL, &pending))
+		pending = list_make1_oid(GIN_METAPAGE_BLKNO);
+	require_pages(index, lappend_oid(pending, GIN_ROOT_BLKNO), NULL);
+}
+
+/* A crash can leave unused pages of zeros, so only those with a link to them count. */
+void
+index_check_gin_links(Relation index)
+{
+	BufferAccessStrategy strategy;
+	BlockNumber n_blocks;
+
+	if (index->rd_rel->relam != GIN_AM_OID)
+		return;
+	index_check_gin_start(index);
+	strategy = GetAccessStrategy(BAS_BULKREAD);
+	n_blocks = RelationGetNumberOfBlocks(index);
 	for (BlockNumber block = 0; block < n_blocks; block++)
 	{
 		List	   *links = NIL;
@@ -210,7 +224,7 @@ index_check(Relation index, uint32 seed)
 		check_btree(index);
 	else if (index->rd_rel->relam == GIN_AM_OID)
 	{
-		check_gin_links(index);
+		index_check_gin_links(index);
 		check_gin_sample(index, seed);
 	}
 }

@@ -36,6 +36,7 @@
 #include "postgres.h"
 
 #include "storage/checked_scan.h"
+#include "storage/index_check.h"
 #include "storage/table_writer.h"
 
 #include "access/detoast.h"
@@ -74,6 +75,7 @@ struct TableWriter
 	int			n_columns;		/* as the store knows them; see table_shape.h */
 	EState	   *estate;			/* its query context holds all of this */
 	ResultRelInfo *info;		/* with the store's own indexes, open */
+	Bitmapset  *used_indexes;	/* of those, the ones with an insertion so far */
 	UserIndexes *user_indexes;	/* NULL: there are none */
 
 	/* rows gathered: the first n_rows of the slots made so far */
@@ -237,6 +239,19 @@ table_inspect(Oid table)
 }
 
 void
+table_check_writable(Oid table)
+{
+	TableWriter *writer = table_writer_open(table, RowExclusiveLock);
+
+	for (int n = 0; n < writer->info->ri_NumIndices; n++)
+	{
+		if (writer->info->ri_IndexRelationDescs[n]->rd_index->indisvalid)
+			index_check_gin_links(writer->info->ri_IndexRelationDescs[n]);
+	}
+	table_writer_close(writer);
+}
+
+void
 table_truncate(const char *name)
 {
 	table_writer_close(table_writer_open(table_oid(name), RowExclusiveLock));
@@ -323,6 +338,14 @@ insert_index_entry(TableWriter *writer, int n, TupleTableSlot *slot, bool update
 	}
 	if (!info->ii_ReadyForInserts || !ExecQual(info->ii_PredicateState, context))
 		return;
+	if (!bms_is_member(n, writer->used_indexes))
+	{
+		MemoryContext caller = MemoryContextSwitchTo(writer->estate->es_query_cxt);
+
+		index_check_gin_start(index);
+		writer->used_indexes = bms_add_member(writer->used_indexes, n);
+		MemoryContextSwitchTo(caller);
+	}
 	FormIndexDatum(info, slot, writer->estate, values, isnull);
 	(void) index_insert(index, values, isnull, &slot->tts_tid, writer->rel,
 						info->ii_Unique && !update ? UNIQUE_CHECK_YES : UNIQUE_CHECK_NO, update,

@@ -58,6 +58,9 @@ extern Oid	table_primary_key(Relation table);
  */
 extern void table_inspect(Oid table);
 
+/* Raise an ERROR if an index has damage on which an insertion could hang (index_check.h). */
+extern void table_check_writable(Oid table);
+
 /*
  * Empty store.NAME, and the tables that inherit from it, whatever is in them and
  * whether or not it can be read.  Waits for sessions that use them.  TRUNCATE builds all

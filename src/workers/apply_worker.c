@@ -483,6 +483,8 @@ read_tables(void *arg)
 	/* No Raft snapshot may replace the tables while they are read. */
 	LockRelationOid(table_oid("resources"), RowExclusiveLock);
 	worker_check();
+	table_check_writable(table_oid("resources"));
+	table_check_writable(table_oid("keys"));
 	large_deletion_open();
 	opening->position = state_machine_open();
 	key_quota_load(NULL);

@@ -657,8 +657,8 @@ watch_space(void)
 static void
 watch_applying(void)
 {
-	if (worker.update.state != RAFT_LEADER ||
-		!apply_health_should_hand_over(worker.now_ms, worker.options.election_timeout_ms))
+	if (!apply_health_should_hand_over(worker.update.state == RAFT_LEADER, worker.now_ms,
+									   worker.options.election_timeout_ms))
 		return;
 	new_event(RAFT_TRANSFER_REQUESTED)->u.peer.peer = 0;
 	if (step(NULL) == RAFT_OK)

@@ -103,11 +103,17 @@ for my $case (
 		$highest = $version;
 	}
 	$damage->($node);
-	StoreCluster::has_problem($node, qr/^(?:log_damaged|state_diverged)$/,
+	StoreCluster::has_problem($node, qr/^(?:log_damaged|data_damaged)$/,
 		"$what: detaches the node");
+	$node->poll_query_until('postgres', q{SELECT state = 'detached' FROM store.member_state()});
 	my ($ret, $base, $said) = $node->psql('postgres', 'SELECT store.restore_as_new_cluster()');
+	if ($what =~ /position|history/)
+	{
+		like($said, qr/ERROR:  cannot create a new cluster from corrupt/, "$what: takes force");
+		($ret, $base, $said) = $node->psql('postgres', 'SELECT store.force_new_cluster()');
+	}
 	is($ret, 0, "$what: it can go on") or diag($said);
-	like($said, qr/WARNING:  could not recover all data.*DETAIL:  The data was recovered/s,
+	like($said, qr/WARNING:  could not recover all data.*DETAIL:  The (?:data|history) was/s,
 		"$what: and says what it has");
 	$node->poll_query_until('postgres', 'SELECT store.barrier() > 0');
 	is(names($node), "@names", "$what: all resources are there");
@@ -172,7 +178,7 @@ $node->stop;
 # Members of a cluster
 # ---------------------------------------------------------------------------
 
-my $cluster = StoreCluster->new;
+my $cluster = StoreCluster->new(conf => "store.auto_repair = off\n");
 my $leader = $cluster->wait_for_leader;
 my ($away, $other) = $cluster->others($leader);
 

@@ -258,7 +258,8 @@ my @calls = (
 	q{SELECT store.channel('', 'Pod'), store.read_access(), store_internal.lock_policy_tables()},
 	'SELECT store_internal.end_blocker(0)',
 	'SELECT store.health(), store.verify(), store.stat_reset()',
-	'TABLE store.problems; SELECT store_internal.tables_are_intact()',
+	'TABLE store.problems; TABLE store.integrity; TABLE store.damage_log;'
+	  . ' SELECT store.check_integrity()',
 	(   map { "SELECT * FROM store.$_" }
 		  qw(status members progress_copy stat_raft stat_peers stat_apply stat_requests stat_latency
 		  stat_watch stat_disk stat_refused stat_etcd)),

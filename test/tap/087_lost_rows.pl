@@ -36,7 +36,7 @@ sub comes_to
 #
 # An unlogged table, and a crash.
 #
-my $cluster = StoreCluster->new;
+my $cluster = StoreCluster->new(conf => "store.auto_repair = off\n");
 my $member = $cluster->wait_for_leader;
 my ($other) = $cluster->others($member);
 
@@ -52,13 +52,12 @@ StoreCluster::has_problem($member, 'schema_mismatch', 'it is named after the cra
 	message => qr/"store.resources".*unlogged/);
 is($member->safe_psql('postgres', 'SELECT count(*) FROM store.resources'), '0', 'and empty');
 $member->safe_psql('postgres', "$INSIST ALTER TABLE store.resources SET LOGGED");
-StoreCluster::has_problem($member, 'state_diverged',
-	'a logged table without its rows detaches the member');
-StoreCluster::has_problem($member, 'rows_lost', 'and is named', message => qr/"store.resources"/);
+StoreCluster::has_problem($member, 'data_damaged',
+	'a logged table without its rows detaches the member', message => qr/resources/);
 like((StoreCluster::sqlstate($member, q{SELECT store.get('ConfigMap', 'kept', 'default')}))[0],
 	qr/^RS503$/, 'it does not say that there is nothing');
 $member->restart;
-StoreCluster::has_problem($member, 'state_diverged', 'nor after a restart');
+StoreCluster::has_problem($member, 'data_damaged', 'nor after a restart');
 is(put($other, 'newest'), 'Created', 'the others still go on');
 $cluster->has_no_crashes('no process ended by a signal');
 $_->stop for $cluster->nodes;
@@ -73,7 +72,8 @@ my %LOST = (
 
 for my $tables (sort keys %LOST)
 {
-	my $node = StoreCluster->server('alone' . ($tables =~ tr/a-z//cdr));
+	my $node = StoreCluster->server('alone' . ($tables =~ tr/a-z//cdr),
+		conf => "store.check_interval = 0\n");
 
 	$node->safe_psql('postgres', 'CREATE EXTENSION store');
 	put($node, 'a');
@@ -81,11 +81,11 @@ for my $tables (sort keys %LOST)
 	my $left = $node->safe_psql('postgres',
 		"$INSIST TRUNCATE $tables; SELECT string_agg(name, ' ') FROM store.resources");
 	$node->restart;
-	StoreCluster::has_problem($node, 'state_diverged', "$tables: detached");
-	StoreCluster::has_problem($node, 'rows_lost', "$tables: missed", message => qr/$LOST{$tables}/);
+	StoreCluster::has_problem($node, 'data_damaged', "$tables: missed",
+		message => qr/detached.*$LOST{$tables}/);
 
 	# It is for an operator to say that this is the state.
-	$node->safe_psql('postgres', 'SELECT store.restore_as_new_cluster()');
+	$node->safe_psql('postgres', 'SELECT store.force_new_cluster()');
 	comes_to($node, q{state = 'leader' AND problem IS NULL}, "$tables: given up");
 	is(put($node, 'c'), 'Created', "$tables: it writes again");
 	is( $node->safe_psql('postgres', q{SELECT string_agg(name, ' ' ORDER BY name), (SELECT agrees

@@ -13,7 +13,7 @@ use PostgreSQL::Test::Utils;
 use StoreCluster;
 use Test::More;
 
-my $cluster = StoreCluster->new;
+my $cluster = StoreCluster->new(conf => "store.check_interval = 0\nstore.auto_repair = off\n");
 my ($one, $two, $three) = $cluster->nodes;
 my $local = "SET store.read_consistency = 'local'";
 
@@ -114,19 +114,14 @@ verdicts_are($_, '', 'a cluster that is well, asked at ' . $_->name) for $cluste
 	StoreCluster::stop_writer($writer);
 }
 
-spoil($damaged, 'a');
-verdicts_are($_, "$name: its resources do not match its applied log entries",
-	'damage that nobody has met yet, asked at ' . $_->name)
-  for $leader, $damaged;
-StoreCluster::becomes_healthy($damaged, 'nobody has met it');
 damage($well, q{UPDATE store.events_0 SET reason = 'spoilt' WHERE name = 'c'});
-verdicts_are(
-	$leader,
-	join("\n", sort "$name: its resources do not match its applied log entries",
-		$well->name . ": its history differs from the majority's"),
-	'damage to the history of another one');
+verdicts_are($_, $well->name . ": its history differs from the majority's",
+	'damage to the history, asked at ' . $_->name)
+  for $leader, $well;
 damage($well, q{UPDATE store.events_0 SET reason = 'operator' WHERE name = 'c'});
 
+spoil($damaged, 'a');
+StoreCluster::becomes_healthy($damaged, 'damage that nobody has met');
 put($leader, 'a', 'second');
 
 StoreCluster::has_problem($damaged, 'state_diverged', 'the damaged member', health => 'CRITICAL');
@@ -145,7 +140,7 @@ ok( $damaged->poll_query_until('postgres',
 		"SELECT now() > '$overdue' AND 'raft_stalled' NOT IN (SELECT code FROM store.problems)"),
 	'its idle raft worker is not reported as hung');
 like($damaged->safe_psql('postgres', 'SELECT member, agrees, problem FROM store.verify()'),
-	qr/^$name\|f\|its resources do not match its [^;]*; this node is detached: [^;]*$/,
+	qr/^$name\|f\|its resources do not match its [^;]*; this node is detached: /,
 	'it knows that its tables were damaged');
 like(slurp_file($damaged->logfile), qr/WARNING:  this node stops serving: its state differs/,
 	'it says so in the log');
@@ -163,6 +158,13 @@ $cluster->is_same_everywhere('who joins anew has what the others have');
 verdicts_are($damaged, '', 'who joins anew is well');
 StoreCluster::becomes_healthy($_, 'after that: ' . $_->name) for $cluster->nodes;
 
+spoil($damaged, 'a');
+verdicts_are($leader, "$name: its resources do not match its applied log entries",
+	'verify finds damage that nobody has met');
+StoreCluster::has_problem($damaged, 'data_damaged', 'which stops the member');
+$damaged->poll_query_until('postgres', q{SELECT state = 'detached' FROM store.member_state()});
+rejoin($damaged, $leader);
+
 # ----------------------------------------------------------------------------
 # A leader whose library applies another rule
 # ----------------------------------------------------------------------------
@@ -177,6 +179,7 @@ StoreCluster::becomes_healthy($_, 'after that: ' . $_->name) for $cluster->nodes
 
 	ok($count, 'a library was made that marks what is to be deleted in another way');
 	append_to_file($odd, $bytes);
+	$leader->append_conf('postgresql.conf', "store.auto_repair = on\n");
 	Installation::change($leader, Installation::make(library => $odd));
 	$cluster->wait_all_writable;
 	$leader->safe_psql('postgres', "SELECT store.transfer_leadership('" . $leader->name . "')");
@@ -187,6 +190,8 @@ StoreCluster::becomes_healthy($_, 'after that: ' . $_->name) for $cluster->nodes
 	serves_nothing($leader, 'the odd leader');
 	put($_, 'after', $_->name) for $damaged, $well;
 	isnt($cluster->status($well, 'leader'), $leader->name, 'somebody else leads');
+	StoreCluster::has_problem($leader, 'repair_refused', 'without damage, it is not rebuilt',
+		message => qr/may have writes that the cluster lacks/);
 	Installation::change($leader, undef);
 	serves_nothing($leader, 'with the right library again');
 	$well->safe_psql('postgres', "SELECT store.remove_member('" . $leader->name . "')");

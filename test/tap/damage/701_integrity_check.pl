@@ -16,9 +16,7 @@ my $FINDINGS = q{SELECT string_agg(part || ' ' || coalesce(relation, '-'), ', ')
 my %stale;
 
 sql($node, 'CREATE EXTENSION store');
-await_check($node);
-like(sql($node, 'SELECT message FROM store.health()'), qr/last \s integrity \s check \s at \s 2/x,
-	'health shows the last check');
+ok(await_check($node), 'a check follows the start');
 fill($node, 60, 'one');
 
 # Long keys are compressed differently in the table and in its index.
@@ -84,8 +82,18 @@ check_finds('a stale GIN index', 'store.resources_labels', stale('resources_labe
 	qr/^state \s resources_labels$/x);
 check_finds('a stale table', 'store.resources', stale('resources'), qr/^state/x);
 
-# The cache hides these from every query.
+# GIN would loop on this page forever, and nothing could interrupt it.
 set($node, 'store.check_interval', 0);
+my $labels = file_of($node, 'store.resources_labels');
+while_stopped($node, sub { zero_page($labels, 1) });
+StoreCluster::has_problem($node, 'data_damaged', 'the apply worker checks GIN before it writes');
+is((StoreCluster::sqlstate($node, q{SET enable_seqscan = off; SET enable_indexscan = off;
+	SELECT name FROM store.resources WHERE labels ? 'n'}))[0], 'XX002', 'and so does a query');
+await_detached($node);
+sql($node, $_) for 'REINDEX INDEX store.resources_labels', 'SELECT store.keep_identity()';
+
+# The cache hides these from every query.
+await($node, 'SELECT store.barrier() > 0');
 for my $damage (\&flip_bit, \&zero_page)
 {
 	my $file = file_of($node, 'store.keys');

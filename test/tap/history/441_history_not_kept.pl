@@ -41,9 +41,17 @@ sub retain_one
 # Found a cluster, and return the warnings.
 sub found
 {
+	my (%options) = @_;
+
+	if (!$options{is_sound})
+	{
+		like(outcome($node, 'SELECT store.restore_as_new_cluster()'), qr/^XX001/,
+			'a corrupt member founds no cluster unless forced');
+		await($node, 'detaching', q{SELECT state = 'detached' FROM store.member_state()});
+	}
 	disconnect($node);
 	my (undef, $base, $warnings) =
-	  $node->psql('postgres', 'SELECT store.restore_as_new_cluster()', on_error_die => 1);
+	  $node->psql('postgres', 'SELECT store.force_new_cluster()', on_error_die => 1);
 
 	await($node, 'the new cluster', "SELECT store.barrier() > $base");
 	return $warnings;
@@ -69,6 +77,7 @@ sub insist { my ($sql) = @_; return sql($node, "SET allow_system_table_mods = on
 sub segment { return '(SELECT tableoid FROM store.events LIMIT 1)' }
 
 sql($node, 'CREATE EXTENSION store');
+await($node, 'the first check', 'SELECT last_check IS NOT NULL FROM store.integrity');
 KeyObjects::install($node);
 
 write_version('Pod') for 1, 2;
@@ -150,7 +159,8 @@ for my $release ('0.1', '0.2')
 		'kind', kind, 'metadata', '{"namespace": "n", "name": "a"}'::jsonb))).resource_version)
 		FROM unnest('{Pod,ConfigMap}'::text[]) AS kind});
 
-	like(found(), qr/history.*because the extension is at version $release/, "$release: a warning");
+	like(found(is_sound => 1), qr/history.*because the extension is at version $release/,
+		"$release: a warning");
 	like(outcome($node, "SELECT FROM store.watch($old)"), qr/^RS410/, "$release: no old watch");
 	is(sql($node, "SELECT max(floor) > $old FROM store.raft_applied_0"),
 		't', "$release: nor with an older library");

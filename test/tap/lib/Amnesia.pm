@@ -49,7 +49,7 @@ sub start_cluster
 	$cluster = StoreCluster->new(
 		allows_streaming => 1,
 		conf => "wal_keep_size = 256MB\nmax_wal_senders = 5\nwal_log_hints = on\n"
-		  . "store.max_apply_delay = '1h'\n");
+		  . "store.max_apply_delay = '1h'\nstore.auto_repair = off\n");
 	return;
 }
 

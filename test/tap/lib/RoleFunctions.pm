@@ -13,7 +13,8 @@ my %FUNCTIONS = (
 	register => [ 'write', q{'{}'} ], admit => [ 'admin', q{'ConfigMap', 'no.such_function'} ],
 	(map { $_ => [ 'monitor', '' ] } qw(node_status member_status copy_status health stat_get_raft
 		stat_get_peers stat_get_apply stat_get_requests stat_get_latency stat_get_watch
-		stat_get_disk stat_get_refused stat_get_etcd certificates ask_members quotas member_state)),
+		stat_get_disk stat_get_refused stat_get_etcd certificates ask_members quotas member_state
+		integrity_status damage_cases)),
 	check_members => [ 'monitor', '', 'partly' ],
 	compare_members => [ 'monitor', q{'[]'}, 'partly' ],
 	compact => [ 'admin', '1' ], leave => [ 'admin', '' ],
@@ -32,7 +33,8 @@ my %FUNCTIONS = (
 	field => [ 'read', q{'{}', '{a}'} ],
 	field_index_ddl => [ 'grants', q{'Pod', '{a}'}, 'partly' ],
 	(map { $_ => [ 'superuser', '' ] } qw(restore_as_new_cluster force_new_cluster)),
-	tables_are_intact => [ 'superuser', '' ],
+	check_integrity => [ 'read', q{'{log}'} ],
+	raft_approve_repair => [ 'peer', q{gen_random_uuid(), 'a', false} ],
 	detach => [ 'superuser', 'gen_random_uuid()' ],
 	recover_without_quorum => [ 'superuser', 'gen_random_uuid()' ],
 	(map { $_ => [ 'superuser', q{'role0'} ] } qw(grant_read grant_write grant_admin

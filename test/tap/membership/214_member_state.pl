@@ -93,22 +93,20 @@ my $copy = PostgreSQL::Test::Cluster->new('copy');
 $copy->init_from_backup($three, 'base');
 $copy->start;
 becomes($copy, 'detached CRITICAL', 'data_directory_copied {} {}');
-my $INTACT = 'SELECT store_internal.tables_are_intact()';
+my $INTACT = 'SELECT count(*) = 0 FROM store.check_integrity()';
 my $UNGUARDED = 'SET session_replication_role = replica; SET allow_system_table_mods = on';
 is(sql($_, $INTACT), 't', $_->name . ' has intact tables') for $one, $copy;
-sql($copy, "$UNGUARDED; DELETE FROM store.resources");
+sql($copy, "$UNGUARDED; CREATE TABLE kept AS TABLE store.resources; DELETE FROM store.resources");
 is(sql($copy, $INTACT), 'f', 'a detached member notices a missing row');
-sql($copy, q{GRANT USAGE ON SCHEMA store_internal TO pg_monitor;
-	GRANT EXECUTE ON FUNCTION store_internal.tables_are_intact TO pg_monitor});
-is((StoreCluster::sqlstate($copy, "SET ROLE pg_monitor; $INTACT"))[0],
-	'42501', 'that check is for superusers, whatever was granted');
+sql($copy, "$UNGUARDED; INSERT INTO store.resources TABLE kept");
 
-# These sentences are a stored format, here as release 0.3 wrote them.
+# These sentences are a stored format, here as releases 0.3 and 0.4 write them.
 my $ID = '01234567-89ab-81ef-8123-456789abcdef';
 for (
 	[ 'fenced {} {}', 'member "its state differs" refuses it (it has lost data)' ],
 	[ 'log_forked {} {}', 'its Raft log has forked from that of the leader "a"' ],
 	[ 'log_damaged {} {}', 'its Raft log is damaged' ],
+	[ 'data_damaged {} {}', 'its data is damaged: invalid page' ],
 	[ 'state_diverged {} {}', 'its state differs from what it has applied' ],
 	[ 'clone {} {}', 'it is a clone: its original runs at the address of the member' ],
 	[ 'state_diverged {} {}', 'an administrator has detached it, and its state differs from' ],

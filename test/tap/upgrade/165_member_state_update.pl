@@ -23,7 +23,7 @@ SQL
 StoreCluster->join_node($new, $old);
 $new->safe_psql('postgres', 'ALTER EXTENSION store UPDATE');
 
-for my $query ('TABLE store.problems', 'SELECT store.member_state()')
+for my $query ('SELECT store.member_state()', map { "TABLE store.$_" } qw(problems integrity damage_log))
 {
 	is($new->psql('postgres', "SET ROLE $_; $query"), 0, "$_ may run $query")
 	  for qw(pg_monitor monitor prober viewer);
