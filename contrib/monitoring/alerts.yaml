@@ -26,6 +26,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: members of the store have come to different states"
           description: "store.status.problem names them; doc/disaster-recovery.md says what to do."
+      - alert: StoreMemberDamaged
+        expr: increase(store_integrity_cases_total[1d]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }}: the data of this member was damaged within the last day"
+          description: "Check its disk. store.damage_log has the evidence; see doc/damage.md."
       - alert: StoreVoterMissing
         expr: store_members_missing == 1
         for: 5m

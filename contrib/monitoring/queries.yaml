@@ -26,6 +26,25 @@ store_problem:
         usage: "GAUGE"
         description: "current problems with this code"
 
+store_integrity:
+  query: >-
+    SELECT damaged::int, cases AS cases_total, repairs AS repairs_total,
+    coalesce(extract(epoch FROM last_check), 0)::float8 AS last_check_timestamp_seconds
+    FROM store.integrity
+  metrics:
+    - damaged:
+        usage: "GAUGE"
+        description: "1: damage was found on this member, and is not repaired yet"
+    - cases_total:
+        usage: "COUNTER"
+        description: "times that this member was damaged, diverged or fenced"
+    - repairs_total:
+        usage: "COUNTER"
+        description: "automatic repairs that this member has begun"
+    - last_check_timestamp_seconds:
+        usage: "GAUGE"
+        description: "when an integrity check last completed without findings"
+
 # The last member check, as store.problems reports it; a scrape must not wait for other members.
 store_members:
   query: >-

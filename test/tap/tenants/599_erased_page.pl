@@ -6,6 +6,7 @@ use strict;
 use warnings;
 
 use EtcdSql;
+use PostgreSQL::Test::Utils;
 use StoreCluster;
 use Test::More;
 
@@ -33,8 +34,14 @@ SQL
 	$node->stop;
 	open(my $file, '+<:raw', $node->data_dir . "/$path") or die "$path: $!";
 	seek($file, $page * $size, 0) or die "$path: $!";
-	print {$file} "\0" x $size;
+
+	# An empty page: its header has only pd_lower, pd_upper, pd_special and the layout version.
+	print {$file} pack("x12 S4 \@$size", 24, $size, $size, $size | 4);
 	close $file or die "$path: $!";
+	system_or_bail('pg_checksums', $_, '--no-sync', $node->data_dir) for qw(--disable --enable);
+
+	# Release 0.3 has left no record of an integrity check.
+	unlink $node->data_dir . '/store_last_check';
 
 	# Let VACUUM record the page as free.
 	unlink $node->data_dir . "/${path}_fsm";

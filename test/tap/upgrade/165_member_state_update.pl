@@ -23,13 +23,16 @@ SQL
 StoreCluster->join_node($new, $old);
 $new->safe_psql('postgres', 'ALTER EXTENSION store UPDATE');
 
-for my $query ('SELECT store.member_state()', map { "TABLE store.$_" } qw(problems integrity damage_log))
+for my $query ('SELECT store.member_state()',
+	map { "TABLE store.$_" } qw(problems integrity damage_log))
 {
 	is($new->psql('postgres', "SET ROLE $_; $query"), 0, "$_ may run $query")
 	  for qw(pg_monitor monitor prober viewer);
 	is((StoreCluster::sqlstate($new, "SET ROLE $_; $query"))[0], '42501', "$_ may not")
 	  for qw(reader blocked);
 }
+is($new->safe_psql('postgres', 'SET ROLE reader; SELECT count(*) FROM store.check_integrity()'),
+	0, 'a reader may check the tables');
 is( $new->safe_psql('postgres', q{SELECT DISTINCT grantee::regrole
 		FROM store_internal.granted_privileges WHERE is_grantable AND object ~ 'member_state'}),
 	'prober', 'a grant option is kept');
