@@ -171,6 +171,7 @@ help:
 	@echo 'make drill           Kubernetes and Patroni through reloads, restarts and replacements'
 	@echo 'make tenant-drill    two control planes beside tenants that misbehave, on store and etcd'
 	@echo 'make operator-torture  storectl commands and machine failures at random (SEEDS=n)'
+	@echo 'make storage-torture  bad disks and power cuts under load (ROUNDS=n)'
 	@echo 'make patroni         Patroni, with the endpoint for its etcd'
 	@echo 'make container       build contrib/container, and run three members of it (as root)'
 	@echo 'make languages       operators and programs in Python, Go, JavaScript and Java'

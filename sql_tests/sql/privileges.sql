@@ -278,7 +278,8 @@ WHERE pronamespace::regnamespace::text ~ '^store'
 		'raft_evict', 'export_access', 'snapshot', 'history_start', 'revision_at', 'objects_at',
 		'changes', 'quantity', 'revision_since', 'check_revision', 'transitions',
 		'changed_fields', 'history_floor', 'retention', 'retain', 'read_access', 'channel',
-		'watch_events', 'pending_resources', 'raft_stored')
+		'watch_events', 'pending_resources', 'raft_stored', 'check_integrity',
+		'raft_approve_repair')
 ORDER BY 1;
 
 -- DROP OWNED takes all of it away

@@ -43,6 +43,7 @@ SELECT op FROM store.patch('ConfigMap', 'a', '{"data": {"n": "4"}}', 'verify');
 SELECT digest <> :'before' AS is_another FROM store.verify();
 
 -- Damage: whatever is changed past the guard is found, and that it was undone, too.
+-- It is not committed, because the member would stop serving.
 CREATE TEMPORARY TABLE original AS SELECT * FROM store.resources WHERE namespace = 'verify';
 CREATE PROCEDURE pg_temp.change(VARIADIC statements text[]) LANGUAGE plpgsql AS $$
 DECLARE
@@ -59,7 +60,6 @@ DECLARE
 	found record;
 BEGIN
 	CALL pg_temp.change(what);
-	COMMIT;
 	SELECT * INTO found FROM pg_temp.verify();
 	RAISE NOTICE '% %: %', found.resources, found.agrees, found.problem;
 	CALL pg_temp.change('DELETE FROM store.resources WHERE namespace = ''verify''

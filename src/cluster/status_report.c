@@ -37,8 +37,8 @@ report_queues(void)
 	stats_set(STAT_UNCOMMITTED_BYTES, uncommitted);
 }
 
-void
-status_report_members(const struct raft *node, NodeStatus *status)
+static void
+report_members(const struct raft *node, NodeStatus *status)
 {
 	const Membership *membership = configuration_current();
 	TimestampTz now = GetCurrentTimestamp();
@@ -120,8 +120,8 @@ find_problem(raft_id leader, bool removed)
 	return leader == 0 ? problem_make(HEALTH_NO_LEADER, "no leader is known") : discovery_problem();
 }
 
-void
-status_report_problems(raft_id leader, bool removed, uint64 now_ms)
+static void
+report_problems(raft_id leader, bool removed, uint64 now_ms)
 {
 	CopyRequest request;
 	uint64		delay_ms;
@@ -132,4 +132,46 @@ status_report_problems(raft_id leader, bool removed, uint64 now_ms)
 		status_clear_problem(WORKER_COPY);
 	status_publish_problem(PROBLEM_DIVERGENCE, divergence_problem());
 	status_publish_problem(WORKER_RAFT, find_problem(leader, removed));
+}
+
+void
+status_report(const struct raft *node, const struct raft_update *update, bool removed,
+			  uint64 now_ms)
+{
+	static NodeStatus status;
+	const char *leader = configuration_name(update->leader);
+	Member	   *self = membership_find(configuration_current(), this_node.id);
+
+	if (leader[0] != '\0')
+		strlcpy(status.last_leader, leader, sizeof(status.last_leader));
+
+	status.cluster_id = this_node.origin.cluster_id;
+	status.node_id = this_node.id;
+	if (self != NULL)
+		strlcpy(status.name, self->name, sizeof(status.name));
+	else
+		strlcpy(status.name, settings_node_name(), sizeof(status.name));
+	status.state = update->state;
+	status.learner = (self != NULL && self->role == RAFT_LEARNER);
+	status.leader = update->leader;
+	status.removed = removed;
+	if (removed)
+	{
+		status.state = RAFT_DETACHED;
+		status.leader = 0;
+	}
+	else if (update->state == RAFT_DETACHED && self == NULL)
+	{
+		/* catching up, in a past that did not know it yet */
+		status.state = RAFT_FOLLOWER;
+		status.learner = true;
+	}
+	status.next_id = configuration_index() <= update->commit_index ?
+		configuration_current()->next_id : 0;
+	status.term = update->term;
+	status.first_index = raft_first_index(node);
+	status.start_index = this_node.origin.log_end;
+	report_members(node, &status);
+	status_publish(&status);
+	report_problems(update->leader, removed, now_ms);
 }

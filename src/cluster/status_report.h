@@ -14,15 +14,8 @@
 #include "ipc/node_status.h"
 #include "transport/transport.h"
 
-/* Report on each member of the current membership. */
-extern void status_report_members(const struct raft *node, NodeStatus *status);
-
-/*
- * Publish why this node cannot do what it should, or that it can: it was
- * removed, settings make it unsafe, the leader does not take its messages, or
- * there is no leader and another member does not, or it has an address that
- * does not work.  And which members have come to another state.
- */
-extern void status_report_problems(raft_id leader, bool removed, uint64 now_ms);
+/* Publish the state of this node, what it knows of the members, and its problems. */
+extern void status_report(const struct raft *node, const struct raft_update *update, bool removed,
+						  uint64 now_ms);
 
 #endif							/* STORE_STATUS_REPORT_H */

@@ -50,6 +50,7 @@ enum
 	PROBLEM_KEY_GRANTS,			/* of those, why it is not ready for etcd clients */
 	PROBLEM_FORK,				/* members whose log has forked; admin/rivals.c */
 	PROBLEM_DAMAGE,				/* valid only while damage is reported; see damage.h */
+	PROBLEM_OLD_HISTORY,		/* see check_status_is_proven(); check worker */
 	PROBLEM_REPAIR,				/* what a repair does or waits for; admin/repair.c */
 	N_PROBLEMS
 };

@@ -96,7 +96,7 @@ end_pass(CheckSchedule *schedule)
 	schedule->is_running = false;
 	if (schedule->has_old_gap || damage_is_reported(DAMAGE_ANY))
 		return;
-	status_clear_problem(WORKER_CHECK);
+	status_clear_problem(PROBLEM_OLD_HISTORY);
 	check_status_complete((int64) duration_ms);
 }
 
@@ -109,7 +109,7 @@ report(CheckSchedule *schedule, const Finding *finding)
 	if (finding->part == PART_HISTORY && !finding->is_in_page && !check_status_is_proven())
 	{
 		schedule->has_old_gap = true;
-		status_set_problem(WORKER_CHECK, HEALTH_OLD_HISTORY_DAMAGED,
+		status_set_problem(PROBLEM_OLD_HISTORY, HEALTH_OLD_HISTORY_DAMAGED,
 						   psprintf("the history from before the upgrade is corrupt: %s",
 									finding->message));
 		return;

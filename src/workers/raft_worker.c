@@ -94,7 +94,6 @@ static struct
 	bool		removed;		/* this node is no member any more, for good */
 	uint64		diverged_ms;	/* when its state was found to differ; 0: never */
 	raft_id		promotable;
-	char		last_leader[STORE_NAME_SIZE];
 	LogEntry	batch[RAFT_MAX_BATCH];
 }			worker;
 
@@ -537,44 +536,8 @@ compare_states(void)
 static void
 publish(void)
 {
-	static NodeStatus status;
-	const char *leader = configuration_name(worker.update.leader);
-	Member	   *self = membership_find(configuration_current(), this_node.id);
-
-	if (leader[0] != '\0')
-		strlcpy(worker.last_leader, leader, sizeof(worker.last_leader));
-
-	status.cluster_id = this_node.origin.cluster_id;
-	status.node_id = this_node.id;
-	if (self != NULL)
-		strlcpy(status.name, self->name, sizeof(status.name));
-	else
-		strlcpy(status.name, settings_node_name(), sizeof(status.name));
-	status.state = worker.update.state;
-	status.learner = (self != NULL && self->role == RAFT_LEARNER);
-	status.leader = worker.update.leader;
-	status.removed = worker.removed;
-	if (worker.removed)
-	{
-		status.state = RAFT_DETACHED;
-		status.leader = 0;
-	}
-	else if (worker.update.state == RAFT_DETACHED && self == NULL)
-	{
-		/* catching up, in a past that did not know it yet */
-		status.state = RAFT_FOLLOWER;
-		status.learner = true;
-	}
-	status.next_id = configuration_index() <= worker.update.commit_index ?
-		configuration_current()->next_id : 0;
-	status.term = worker.update.term;
-	strlcpy(status.last_leader, worker.last_leader, sizeof(status.last_leader));
-	status.first_index = raft_first_index(&worker.node);
-	status.start_index = this_node.origin.log_end;
-	status_report_members(&worker.node, &status);
-	status_publish(&status);
-	status_report_problems(worker.update.leader, worker.removed, worker.now_ms);
-	if (status.state != RAFT_LEADER && worker.state_changed)
+	status_report(&worker.node, &worker.update, worker.removed, worker.now_ms);
+	if ((worker.removed || worker.update.state != RAFT_LEADER) && worker.state_changed)
 		pg_atomic_write_u64(&progress->expected_index, 0);
 
 	worker.published_ms = worker.now_ms;

@@ -29,6 +29,7 @@ INDIRECT = {
     r"watch_check": ("test/watch/*", "test/lib/*.[ch]"),
     r"raft_replay": ("test/raft/replay.c",),
     r"operator_preload": ("test/operator/preload.c",),
+    r"volatile_disk": ("test/storage/volatile_disk.c",),
     r"etcd/concurrency": ("test/etcd/concurrency/*",),
     r"test/languages": ("test/languages/*",),
     r"test/release": ("test/release/*.py",),

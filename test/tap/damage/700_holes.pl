@@ -81,12 +81,12 @@ sub stays_stopped
 		message => qr/restore \s a \s backup/x);
 	$node->restart;
 	StoreCluster::has_problem($node, 'data_damaged', 'the state survives a restart');
-	sql_fails(q{SET store.read_consistency = local; SELECT store.get('ConfigMap', 'cm-1', 'default')})
+	sql_fails(q{SET store.read_consistency = local; SELECT store.get('Pod', 'p', 'default')})
 	  ->('a local read');
 	is((StoreCluster::sqlstate($node, "SELECT store.$_()"))[0], 'XX001', "$_ is refused")
 	  for qw(keep_identity restore_as_new_cluster);
 	is(sql($node, 'SELECT count(*) FROM store.resources'), 120, 'nothing was discarded');
-	is(sql($node, 'SELECT cases, repairs FROM store.integrity'), '1|0', 'the case is recorded once');
+	is(sql($node, 'SELECT cases, repairs FROM store.integrity'), '1|0', 'there is one case');
 	return;
 }
 
@@ -102,7 +102,8 @@ check_read('an etcd watch', 'store.key_events_0', "$key AND previous_value IS NO
 	\&watch_fails);
 check_read('store.get()', 'store.resources', $object,
 	sql_fails(q{SELECT store.get('ConfigMap', 'cm-60', 'default')}));
-check_read('store.list()', 'store.resources', $object, sql_fails(q{SELECT store.list('ConfigMap')}));
+check_read('store.list()', 'store.resources', $object,
+	sql_fails(q{SELECT store.list('ConfigMap')}));
 check_read('store.watch()', 'store.events_0', $object,
 	sql_fails(q{SELECT store.watch(1, timeout => '0')}));
 

@@ -21,7 +21,8 @@ sub write_objects
 
 	return await($name, qq{SELECT count(store.put(jsonb_build_object('apiVersion', 'v1',
 		'kind', 'ConfigMap', 'metadata', jsonb_build_object('name', 'cm-' || i, 'namespace', 'n'),
-		'data', jsonb_build_object('v', repeat('$version', 50))))) = 60 FROM generate_series(1, 60) i});
+		'data', jsonb_build_object('v', repeat('$version', 50))))) = 60
+		FROM generate_series(1, 60) i});
 }
 
 sub file_of

@@ -44,7 +44,8 @@ sub toast_of
 {
 	my ($node, $table) = @_;
 
-	return sql($node, "SELECT reltoastrelid::regclass FROM pg_class WHERE oid = '$table'::regclass");
+	return sql($node,
+		"SELECT reltoastrelid::regclass FROM pg_class WHERE oid = '$table'::regclass");
 }
 
 sub block_of
