@@ -201,6 +201,7 @@ SELECT * FROM pg_temp.attempts('{default}', ARRAY[
 	$$SELECT store_internal.raft_meet(gen_random_uuid(), 'a', '', '', 0)$$,
 	$$SELECT store_internal.raft_pledge('a', gen_random_uuid(), gen_random_uuid(), '')$$,
 	$$SELECT store_internal.raft_evict(gen_random_uuid(), 'a', 'b', 'c')$$,
+	$$SELECT store_internal.raft_approve_repair(gen_random_uuid(), 'a', false)$$,
 	$$SELECT store.export_access()$$,
 	$$SELECT store.snapshot()$$,
 	$$SELECT store.snapshot_with_history()$$,

@@ -46,7 +46,8 @@ apply_health_should_hand_over(bool is_leader, uint64 now_ms, uint64 election_tim
 {
 	uint64		applied = pg_atomic_read_u64(&progress->applied_index);
 
-	if (applied != stuck.index || applied >= pg_atomic_read_u64(&progress->commit_index))
+	if (stuck.since_ms == 0 || applied != stuck.index ||
+		applied >= pg_atomic_read_u64(&progress->commit_index))
 	{
 		stuck.index = applied;
 		stuck.since_ms = now_ms;

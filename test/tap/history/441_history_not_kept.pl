@@ -42,6 +42,7 @@ sub retain_one
 sub found
 {
 	my (%options) = @_;
+	my $function = $options{is_sound} ? 'restore_as_new_cluster' : 'force_new_cluster';
 
 	if (!$options{is_sound})
 	{
@@ -51,7 +52,7 @@ sub found
 	}
 	disconnect($node);
 	my (undef, $base, $warnings) =
-	  $node->psql('postgres', 'SELECT store.force_new_cluster()', on_error_die => 1);
+	  $node->psql('postgres', "SELECT store.$function()", on_error_die => 1);
 
 	await($node, 'the new cluster', "SELECT store.barrier() > $base");
 	return $warnings;
