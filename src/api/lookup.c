@@ -52,6 +52,7 @@ open_resources(void)
 		rel = table_open_existing(table_oid("resources"), AccessShareLock);
 		resources = RelationGetRelid(rel);
 	}
+	checked_scan_attach_toast(rel);
 	return rel;
 }
 

@@ -16,6 +16,7 @@
 #include "access/amapi.h"
 #include "access/htup_details.h"
 #include "access/relscan.h"
+#include "access/table.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_am.h"
 #include "common/compat.h"
@@ -28,24 +29,41 @@
 #include "storage/table_shape.h"
 #include "utils/datum.h"
 #include "utils/guc.h"
+#include "utils/inval.h"
+#include "utils/memutils.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
 static IndexAmRoutine checked_btree;
 static amgettuple_function btree_get_tuple = NULL;
 
+/* The tables whose TOAST indexes have those routines since the last invalidation. */
+static List *attached_tables = NIL;
+static uint64 n_invalidations = 0;
+
 static ExecutorStart_hook_type prev_ExecutorStart = NULL;
 static get_relation_info_hook_type prev_get_relation_info = NULL;
+
+static bool
+is_toast(IndexScanDesc scan)
+{
+	return scan->heapRelation->rd_rel->relkind == RELKIND_TOASTVALUE;
+}
 
 pg_noreturn static void
 report_hole(IndexScanDesc scan, const char *target)
 {
 	const char *table = RelationGetRelationName(scan->heapRelation);
-	char	   *evidence = psprintf("index \"%s\" leads to %s in block %u of table \"store.%s\"",
+	char	   *evidence = psprintf("index \"%s\" leads to %s in block %u of table \"%s.%s\"",
 									RelationGetRelationName(scan->indexRelation), target,
-									ItemPointerGetBlockNumber(&scan->xs_heaptid), table);
+									ItemPointerGetBlockNumber(&scan->xs_heaptid),
+									is_toast(scan) ? "pg_toast" : STORE_SCHEMA, table);
 
-	damage_report(shape_part(table) == PART_LOG ? DAMAGE_LOG : DAMAGE_DATA, evidence);
+	/* The check knows which table a TOAST value belongs to. */
+	if (is_toast(scan))
+		damage_suspect();
+	else
+		damage_report(shape_part(table) == PART_LOG ? DAMAGE_LOG : DAMAGE_DATA, evidence);
 	damage_raise(evidence);
 }
 
@@ -87,12 +105,49 @@ check_dead_entry(IndexScanDesc scan)
 		report_hole(scan, "a missing row");
 }
 
+/* TOAST compares the number and the size of each chunk, but not which value it belongs to. */
+static void
+check_chunk(IndexScanDesc scan)
+{
+	OffsetNumber offset = ItemPointerGetOffsetNumber(&scan->xs_heaptid);
+	Oid			wanted = DatumGetObjectId(scan->keyData[0].sk_argument);
+	Oid			found = wanted;
+	Buffer		buffer = ReadBuffer(scan->heapRelation,
+									ItemPointerGetBlockNumber(&scan->xs_heaptid));
+	Page		page = BufferGetPage(buffer);
+
+	LockBuffer(buffer, BUFFER_LOCK_SHARE);
+	if (offset <= PageGetMaxOffsetNumber(page) && ItemIdIsNormal(PageGetItemId(page, offset)))
+	{
+		HeapTupleHeader chunk = (HeapTupleHeader) PageGetItem(page, PageGetItemId(page, offset));
+
+		memcpy(&found, (char *) chunk + chunk->t_hoff, sizeof(Oid));
+	}
+	UnlockReleaseBuffer(buffer);
+	if (found != wanted && check_status_is_proven())
+		report_hole(scan, "a chunk of another value");
+}
+
+static bool
+is_for_one_value(IndexScanDesc scan)
+{
+	return scan->numberOfKeys > 0 && scan->keyData[0].sk_attno == 1 &&
+		scan->keyData[0].sk_strategy == BTEqualStrategyNumber && scan->keyData[0].sk_flags == 0 &&
+		!IsMVCCSnapshot(scan->xs_snapshot);
+}
+
 static bool
 get_tuple(IndexScanDesc scan, ScanDirection direction)
 {
-	if (scan->kill_prior_tuple && scan->heapRelation->rd_rel->relam == HEAP_TABLE_AM_OID)
+	bool		is_heap = scan->heapRelation->rd_rel->relam == HEAP_TABLE_AM_OID;
+
+	if (scan->kill_prior_tuple && is_heap)
 		check_dead_entry(scan);
-	return btree_get_tuple(scan, direction);
+	if (!btree_get_tuple(scan, direction))
+		return false;
+	if (is_heap && is_toast(scan) && is_for_one_value(scan) && !scan->xactStartedInRecovery)
+		check_chunk(scan);
+	return true;
 }
 
 static void
@@ -107,6 +162,44 @@ attach(Relation index)
 		checked_btree.amgettuple = get_tuple;
 	}
 	index->rd_indam = &checked_btree;
+}
+
+static void
+note_invalidation(Datum arg, Oid relation)
+{
+	n_invalidations++;
+}
+
+void
+checked_scan_attach_toast(Relation table)
+{
+	static uint64 as_of = 0;
+	MemoryContext caller;
+	Relation	toast;
+	List	   *indexes;
+
+	if (as_of != n_invalidations)
+	{
+		list_free(attached_tables);
+		attached_tables = NIL;
+		as_of = n_invalidations;
+	}
+	if (!OidIsValid(table->rd_rel->reltoastrelid) ||
+		list_member_oid(attached_tables, RelationGetRelid(table)))
+		return;
+	toast = table_open(table->rd_rel->reltoastrelid, AccessShareLock);
+	indexes = RelationGetIndexList(toast);
+	for (int i = 0; i < list_length(indexes); i++)
+	{
+		Relation	index = index_open(list_nth_oid(indexes, i), AccessShareLock);
+
+		attach(index);
+		index_close(index, AccessShareLock);
+	}
+	table_close(toast, AccessShareLock);
+	caller = MemoryContextSwitchTo(TopMemoryContext);
+	attached_tables = lappend_oid(attached_tables, RelationGetRelid(table));
+	MemoryContextSwitchTo(caller);
 }
 
 /* ------------------------------------------------------------------------
@@ -208,8 +301,11 @@ attach_if_own(Relation index)
 static bool
 attach_to_plan(PlanState *node, void *context)
 {
-	if (IsA(node, IndexScanState))
-		attach_if_own(((IndexScanState *) node)->iss_RelationDesc);
+	if (IsA(node, IndexScanState) && is_own(((IndexScanState *) node)->iss_RelationDesc))
+	{
+		attach(((IndexScanState *) node)->iss_RelationDesc);
+		checked_scan_attach_toast(((ScanState *) node)->ss_currentRelation);
+	}
 	else if (IsA(node, IndexOnlyScanState))
 		attach_if_own(((IndexOnlyScanState *) node)->ioss_RelationDesc);
 	else if (IsA(node, BitmapIndexScanState) &&
@@ -250,6 +346,7 @@ on_relation_info(PlannerInfo *root, Oid oid, bool is_parent, RelOptInfo *rel)
 void
 checked_scan_init(void)
 {
+	CacheRegisterRelcacheCallback(note_invalidation, (Datum) 0);
 	prev_ExecutorStart = ExecutorStart_hook;
 	ExecutorStart_hook = on_executor_start;
 	prev_get_relation_info = get_relation_info_hook;

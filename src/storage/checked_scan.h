@@ -31,6 +31,9 @@ extern IndexScanDesc checked_scan_begin(Relation table, Relation index, Snapshot
 extern bool checked_scan_next(IndexScanDesc scan, ScanDirection direction, TupleTableSlot *slot);
 extern bool checked_scan_fetch(IndexScanDesc scan, TupleTableSlot *slot);
 
+/* Check the scans that fetch this table's TOAST values, until the next invalidation. */
+extern void checked_scan_attach_toast(Relation table);
+
 /* Have queries use index scans wherever they can, until the GUC nest level ends. */
 extern void checked_scan_prefer(void);
 

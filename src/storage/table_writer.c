@@ -130,6 +130,7 @@ table_open_existing(Oid table, LOCKMODE lockmode)
 				 errmsg_internal("%s", difference),
 				 errdetail("The store reads and writes its tables by the position of their columns."),
 				 errhint("Undo what was done to the table.")));
+	checked_scan_attach_toast(rel);
 	return rel;
 }
 

@@ -30,6 +30,9 @@
 /* After a long rest it may work for so long at once, which is all that a small store needs. */
 #define BURST_MS	3000
 
+/* Starting the process has its own cost, so it waits until it may work for so long. */
+#define MIN_BURST_MS	500
+
 /* A step is charged its CPU time, or this part of its duration if that is more. */
 #define WAIT_SHARE	3
 
@@ -49,11 +52,11 @@ is_urgent_pass_due(const CheckSchedule *schedule, uint64 now_ms)
 		!(schedule->is_running && schedule->is_urgent);
 }
 
-/* Return when the next step is due. */
+/* Return when the next step is due, with so much work to spare. */
 static uint64
-due_ms(const CheckSchedule *schedule, uint64 now_ms)
+due_ms(const CheckSchedule *schedule, uint64 now_ms, uint64 spare_ms)
 {
-	uint64		credit_ms = (uint64) BURST_MS * TIME_SHARE;
+	uint64		credit_ms = (BURST_MS - spare_ms) * TIME_SHARE;
 	uint64		due = schedule->rested_ms - Min(schedule->rested_ms, credit_ms);
 
 	if (damage_is_reported(DAMAGE_DATA) ||
@@ -73,7 +76,7 @@ check_worker_is_due(uint64 now_ms)
 {
 	CheckSchedule schedule = check_status_schedule();
 
-	return now_ms >= due_ms(&schedule, now_ms);
+	return now_ms >= due_ms(&schedule, now_ms, MIN_BURST_MS);
 }
 
 static void
@@ -218,6 +221,6 @@ store_check_main(Datum arg)
 	SetConfigOption("zero_damaged_pages", "off", PGC_SUSET, PGC_S_OVERRIDE);
 	do
 		worker_check();
-	while (check_worker_is_due(monotonic_ms()) && advance(&schedule));
+	while (monotonic_ms() >= due_ms(&schedule, monotonic_ms(), 0) && advance(&schedule));
 	proc_exit(0);
 }

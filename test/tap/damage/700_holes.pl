@@ -3,7 +3,7 @@
 use strict;
 use warnings;
 
-use Damage qw(sql await set file_of block_of write_at zero_page while_stopped fill
+use Damage qw(sql await set file_of toast_of block_of write_at zero_page while_stopped fill
   await_check await_detached);
 use EtcdCluster qw(b64);
 use PostgreSQL::Test::Utils;
@@ -127,6 +127,19 @@ check_read('a page with other rows', 'store.keys', $key, etcd_fails('kv/range', 
 check_read('a page without rows', 'store.keys', $key, etcd_fails('kv/range', \%all_keys),
 	damage => sub { write_at($_[0], $_[1] * 8192 + 12, pack 'S', 24) },
 	evidence => qr/missing \s row/x);
+
+# In the place of a chunk is one of another value, with the same number and size.
+my $toast = toast_of($node, 'store.keys');
+my ($one, $other) = split /\n/x, sql($node, <<"SQL");
+SELECT chunk_id FROM $toast WHERE chunk_seq = 0 ORDER BY chunk_id DESC LIMIT 2
+SQL
+check_read('a chunk of another value', $toast, "chunk_id = $one AND chunk_seq = 0",
+	etcd_fails('kv/range', \%all_keys),
+	damage => sub {
+		my $at = index slurp_file($_[0]), pack('LL', $one, 0), $_[1] * 8192;
+		write_at($_[0], $at, pack 'L', $other);
+	},
+	evidence => qr/chunk \s of \s another \s value/x);
 
 $cluster->wait_ready($node);
 is($cluster->request($node, 'kv/range', \%all_keys)->{count}, 120, 'all keys are back');

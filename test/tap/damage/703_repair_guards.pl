@@ -25,6 +25,17 @@ sub damage
 	return;
 }
 
+# Make the member's last write another one than the cluster's, or change it back.
+sub change_last_write
+{
+	my ($node) = @_;
+
+	return sql($node, <<"SQL");
+$INSIST UPDATE store.raft_log_0 SET data = set_bit(data, 200, 1 - get_bit(data, 200))
+WHERE index = (SELECT max(index) FROM store.raft_log_0 WHERE length(data) > 300)
+SQL
+}
+
 sub keeps_data
 {
 	my ($node, $code, $message, $name) = @_;
@@ -71,9 +82,31 @@ $learner->stop;
 set($one, 'store.auto_repair', 'on');
 keeps_data($one, 'repair_waiting', qr/learner \s "learner"/x, 'another member is catching up');
 
+set($one, 'store.auto_repair', 'off');
+keeps_data($one, 'repair_refused', qr/is \s off/x, 'switched off once more');
 sql($leader, q{SELECT store.remove_member('learner')});
+
+change_last_write($one);
+set($one, 'store.auto_repair', 'on');
+keeps_data($one, 'repair_refused', qr/writes \s that \s the \s cluster \s lacks/x, 'a fork');
+
+# Sessions that are open keep their settings, so the other members are not disturbed.
+sql($_, 'ALTER ROLE peer SET store.peer_member = 1') for $two, $three;
+change_last_write($one);
+keeps_data($one, 'repair_refused', qr/bound \s to \s its \s ID/x, 'a bound role');
+sql($_, 'ALTER ROLE peer RESET store.peer_member') for $two, $three;
 ok(await_repair($one, 1), 'the repair starts when the last obstacle is gone');
 $cluster->is_verified('three members are verified');
+
+# A fenced member without damage needs proof that it has nothing to lose.
+fill($two, 30, 'two');
+$cluster->wait_all_writable;
+change_last_write($two);
+sql($two, qq{$INSIST UPDATE store.raft_state SET shut_out = 'member "x" refuses it (lost data)'});
+$two->restart;
+keeps_data($two, 'repair_refused', qr/writes \s that \s the \s cluster \s lacks/x, 'fenced');
+change_last_write($two);
+ok(await_repair($two, 1), 'with that proof, it is repaired');
 
 # Only the leader's calls tell this member where its cluster is.
 damage($one, 'store.raft_state');
