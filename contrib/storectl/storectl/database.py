@@ -23,6 +23,7 @@ log = logging.getLogger(__name__)
 Row = dict[str, Any]
 
 ADDRESS_OPTIONS = ("host", "hostaddr", "port", "dbname")
+HOST_OPTIONS = {"host": "PGHOST", "hostaddr": "PGHOSTADDR", "port": "PGPORT"}
 LOGGED_OPTIONS = (*ADDRESS_OPTIONS, "user", "service")
 
 # A database's owner chooses the defaults of these settings, also for a superuser's session.
@@ -81,6 +82,17 @@ def address_options(conninfo: str) -> dict[str, str]:
     """A member announces its address.  It has no say in how we authenticate it."""
     address = parse_dsn(conninfo)
     return {key: value for key, value in address.items() if key in ADDRESS_OPTIONS}
+
+
+def split_hosts(given: dict[str, str]) -> Iterator[dict[str, str]]:
+    """Separate the hosts of a connection string, which libpq would try one after another."""
+    lists = {k: given.get(k, os.getenv(env, "")).split(",") for k, env in HOST_OPTIONS.items()}
+    count = max(len(lists["host"]), len(lists["hostaddr"]))
+    if "service" in given or "PGSERVICE" in os.environ or count == 1:
+        yield given
+        return
+    for i in range(count):
+        yield given | {key: values[i % len(values)] for key, values in lists.items()}
 
 
 def describe(error: Exception) -> str:
@@ -279,10 +291,14 @@ def warn_of_other_cluster(bundle: Bundle, name: str, cluster_id: str) -> None:
     )
 
 
-def choose_member(bundle: Bundle, given: Mapping[str, str]) -> Session:
-    """Prefer the bundle's cluster even to one that is serving, and then a serving member."""
+def choose_members(bundle: Bundle, given: Mapping[str, str]) -> Iterator[Session]:
+    """Yield the serving members of the bundle's cluster, or else the best server that responds.
+
+    The bundle's cluster is preferred even to one that is serving.
+    """
     candidates = []
     failures = []
+    has_served = False
     for member in bundle.members:
         try:
             session = Session(bundle.address(member) | dict(given))
@@ -295,20 +311,41 @@ def choose_member(bundle: Bundle, given: Mapping[str, str]) -> Session:
         if is_serving and (is_right or cluster_id is None):
             if cluster_id and bundle.cluster_id is None:
                 learn_cluster_id(bundle, session, cluster_id)
-            return session
+            has_served = True
+            yield session
         candidates.append(((is_right, is_serving), session, member.name, cluster_id))
+    if has_served:
+        return
     if not candidates:
         message = "could not connect to any member:" + "".join(failures)
         raise CommandError(message, code=Exit.UNAVAILABLE)
     _, session, name, cluster_id = max(candidates, key=lambda candidate: candidate[0])
     if cluster_id and not bundle.accepts(cluster_id):
         warn_of_other_cluster(bundle, name, cluster_id)
-    return session
+    yield session
+
+
+def named_servers(given: dict[str, str]) -> Iterator[Session]:
+    """Yield the server that libpq chooses, and then the other hosts of the connection string."""
+    first = Session(given)
+    chosen = (first.connection.info.host, first.connection.info.port)
+    yield first
+    hosts = list(split_hosts(given))
+    for parameters in hosts if len(hosts) > 1 else []:
+        with suppress(psycopg2.OperationalError):
+            session = Session(parameters)
+            if (session.connection.info.host, session.connection.info.port) != chosen:
+                yield session
+
+
+def connections(options: Namespace) -> Iterator[Session]:
+    """Connect to one member after another, the best first.  Fails if there is none."""
+    login = Login.of(options)
+    if login.bundle and not login.is_direct:
+        return choose_members(login.bundle, login.parameters)
+    return named_servers(login.parameters)
 
 
 def connect(options: Namespace) -> Session:
     """Connect to one member.  Commands that concern all members take a survey instead."""
-    login = Login.of(options)
-    if login.bundle and not login.is_direct:
-        return choose_member(login.bundle, login.parameters)
-    return Session(login.parameters)
+    return next(connections(options))

@@ -23,3 +23,7 @@ class CommandError(Exception):
         super().__init__(message)
         self.hint = hint
         self.code = code
+
+
+class MemberError(CommandError):
+    """The member is damaged or unavailable, so another one may succeed."""

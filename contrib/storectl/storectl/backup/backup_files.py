@@ -13,7 +13,7 @@ from storectl.backup.snapshot_file import MEGABYTE, SnapshotFile
 from storectl.cluster_id import founding_time
 from storectl.errors import CommandError
 from storectl.files import sync_directory, write_file
-from storectl.output import progress
+from storectl.output import progress, warn
 
 PART_PREFIX = ".storectl-snapshot-part-"
 METRIC = "store_backup_last_success_timestamp_seconds"
@@ -69,6 +69,15 @@ def existing(path: Path) -> SnapshotFile | None:
         raise kept(str(error)) from None
 
 
+def advantage(old: SnapshotFile, new: SnapshotFile) -> str | None:
+    """Say what would be lost with an earlier file of the same cluster and prefix."""
+    if old.revision > new.revision:
+        return f"has revision {old.revision}, later than {new.revision}"
+    if old.has_history and not new.has_history:
+        return "has the history, unlike a snapshot without --history"
+    return None
+
+
 def check_supersedes(new: SnapshotFile, old: SnapshotFile) -> None:
     """Even a recovered successor counts as another cluster: it can lack the file's writes."""
     if old.prefix != new.prefix:
@@ -80,8 +89,8 @@ def check_supersedes(new: SnapshotFile, old: SnapshotFile) -> None:
         raise kept(f"{old.path} is older than this cluster")
     elif new.is_empty and not old.is_empty:
         raise kept(f"{old.path} has data, unlike this cluster")
-    if old.revision > new.revision:
-        raise kept(f"{old.path} has revision {old.revision}, later than {new.revision}")
+    if reason := advantage(old, new):
+        raise kept(f"{old.path} {reason}")
 
 
 def publish(new: SnapshotFile, path: Path) -> None:
@@ -107,6 +116,10 @@ def prune(latest: SnapshotFile, directory: Path, count: int) -> None:
             is_ours = is_ours and file.prefix == latest.prefix
             if is_ours and file.cluster_id == latest.cluster_id and path.name != dated_name(latest):
                 others.append(file)
+    if better := [file for file in others if advantage(file, latest)]:
+        more = f" and {len(better) - 1} more" if len(better) > 1 else ""
+        warn(f"not counting or deleting {better[0].path}{more}: it {advantage(better[0], latest)}")
+    others = [file for file in others if file not in better]
     others.sort(key=lambda file: file.saved_at, reverse=True)
     for file in others[count - 1 :]:
         file.path.unlink(missing_ok=True)

@@ -15,7 +15,7 @@ from psycopg2.extensions import make_dsn, parse_dsn
 
 from storectl.cluster.discovery import Node, Probe
 from storectl.cluster.member_list import SEED, Address
-from storectl.cluster.member_state import FORKED, GRANTS_DIFFER, Phase
+from storectl.cluster.member_state import DAMAGED, FORKED, GRANTS_DIFFER, Phase
 from storectl.cluster.operations import Operation
 from storectl.cluster.ping import Cause
 from storectl.cluster.survey import Survey
@@ -24,12 +24,30 @@ from storectl.database import NoStoreError
 
 COMPARES = "It shows which writes each choice loses, and asks before it changes anything."
 WAIT = "Wait for it. If this lasts, see its server log."
-# Each code belongs to a kind, which --json shows too.  doc/troubleshooting.md explains the codes.
+# Advice for the warnings that members report about their integrity checks.
+SAFEGUARDS = {
+    "amcheck_missing": ("cannot check its indexes", "Install PostgreSQL's contrib modules there."),
+    "check_overdue": ("has not completed its integrity check", "See its server log."),
+    "checksums_off": (
+        "has no data checksums",
+        'On one member at a time, stop the server, run "pg_checksums --enable" on its data'
+        " directory, and start it again.",
+    ),
+    "old_history_damaged": (
+        "has a history that release 0.3 has corrupted",
+        'See "History corruption in 0.3" in upgrades.md.',
+    ),
+}
+# These describe how a server was installed, and say nothing about its state.
+PERMANENT = ("amcheck_missing", "checksums_off")
+# Each code belongs to a kind, which --json shows too.  doc/troubleshooting.md explains the codes,
+# except those of "integrity", which are the members' own.
 KINDS = {
     "access": ("query_failed",),
     "certificate": ("certificate_expired", "certificate_expiring"),
     "fork": ("history_forked",),
     "grants": ("grants_differ",),
+    "integrity": (*SAFEGUARDS, *DAMAGED, "damage_recurs", "repairing"),
     "member list": ("directory_outdated", "member_list_outdated"),
     "mirror": ("mirror_stalled",),
     "missing voter": (
@@ -151,6 +169,10 @@ class Diagnosis:
         return 2 * sum(name in declared for declared in lists) >= len(lists)
 
     def findings(self) -> list[Finding]:
+        """The first hint is the one to follow, so mere warnings come last."""
+        return [*self.differences(), *self.safeguards()]
+
+    def differences(self) -> list[Finding]:
         found = [*self.certificates(), *self.unreachable(), *self.operations()]
         # An operation explains the other differences, and repairing those would work against it.
         if any(each.is_confirmed or each.is_orphaned for each in self.survey.unfinished):
@@ -202,6 +224,12 @@ class Diagnosis:
         for prefix in stalled.objects if stalled else []:
             message = f'the mirror of "{prefix}" is stalled'
             yield Finding(self.reference.name, "mirror_stalled", message, advice=advice)
+
+    def safeguards(self) -> Iterator[Finding]:
+        for node in self.survey.active:
+            for code, (text, advice) in SAFEGUARDS.items():
+                if node.state.problem(code):
+                    yield Finding(node.name, code, f'"{node.name}" {text}', advice=advice)
 
     def certificates(self) -> Iterator[Finding]:
         for place in self.places:
@@ -294,7 +322,10 @@ class Diagnosis:
         recover, advice = self.recover, COMPARES
         if any(place.node is None for place in self.places):
             advice = f"Do this only if the other members cannot be started. {COMPARES}"
-        if self.survey.is_renumbered:
+        damaged = [node for node in self.survey.nodes if node.state.problem(*DAMAGED)]
+        if damaged and list(self.members) == [damaged[0].name] and len(self.places) == 1:
+            yield self.lone_damaged(damaged[0])
+        elif self.survey.is_renumbered:
             message = "the members have new addresses, so they cannot find each other"
             yield Finding(self.reference.name, "addresses_changed", message, recover, advice=advice)
         elif 2 * len(present) > len(voters):
@@ -323,7 +354,20 @@ class Diagnosis:
             yield Finding(self.reference.name, "addresses_changed", message, advice=advice)
         elif not any(p.probe and p.probe.cause is Cause.STARTING for p in self.places):
             message = "no quorum is reachable"
+            if damaged:
+                names = quoted([node.name for node in damaged])
+                message += f", and without one the damage on {names} is not repaired"
             yield Finding(self.reference.name, "no_quorum", message, recover, advice=advice)
+
+    def lone_damaged(self, node: Node) -> Finding:
+        code = next(code for code in DAMAGED if node.state.problem(code))
+        message = f'"{node.name}" is damaged, and there is no other member to repair it from'
+        advice = (
+            "This continues with what is left, and rows may be missing. Copy the data directory"
+            ' first. If you have a recent backup, see "Restore a backup" in disaster-recovery.md.'
+        )
+        command = self.commands.here("recover", "--from", node.name)
+        return Finding(node.name, code, message, command, advice=advice)
 
     def admission(self, place: Place) -> str:
         """Return the command that makes a server a member, with the data of the others."""
@@ -345,7 +389,10 @@ class Diagnosis:
             is_surplus = not self.is_wanted(name) or any(
                 peer is not node and peer.name == name for peer in self.peers
             )
-            if node in self.peers and member and member["node_id"] == node.state.node_id:
+            if node.state.is_repairing and not is_foreign:
+                advice = "Wait for it, and check its disk. store.damage_log has the evidence."
+                yield Finding(name, "repairing", f'"{name}" repairs itself', advice=advice)
+            elif node in self.peers and member and member["node_id"] == node.state.node_id:
                 if member["role"] != "voter":
                     advice = "It becomes a voter when it has caught up; see store.progress_copy."
                     yield Finding(
@@ -370,17 +417,27 @@ class Diagnosis:
             elif node.state.phase == Phase.STARTING:
                 # It has not been compared with the others, and may hold writes that they lack.
                 yield Finding(name, "member_starting", f'"{name}" is starting', advice=WAIT)
-            else:
-                advice = "This discards its data." if other else "It may still join by itself."
-                if node.state.problem("join_required"):
-                    advice = "It does not join by itself."
-                if member is None:
-                    advice += f" To do without it: {self.commands.here('member', 'remove', name)}"
-                role = node.state.phase if node.state.is_out else node.state.role
-                message = f'"{name}" is not a voter: it is {role}'
-                yield Finding(
-                    name, "member_not_voting", message, self.admission(place), None, advice
+            elif node.state.problem("damage_recurs"):
+                advice = (
+                    "First replace its disk or memory. Then discard its data:"
+                    f" {self.admission(place)}"
                 )
+                message = f'"{name}" is damaged again and again'
+                yield Finding(name, "damage_recurs", message, advice=advice)
+            else:
+                yield self.not_voting(place, node)
+
+    def not_voting(self, place: Place, node: Node) -> Finding:
+        name, state = place.name, node.state
+        advice = "This discards its data." if state.cluster_id else "It may still join by itself."
+        if state.problem("join_required"):
+            advice = "It does not join by itself."
+        if state.problem("repair_refused"):
+            advice += f" First see which writes only it has: {self.recover} --dry-run."
+        if name not in self.members:
+            advice += f" To do without it: {self.commands.here('member', 'remove', name)}"
+        message = f'"{name}" is not a voter: it is {state.phase if state.is_out else state.role}'
+        return Finding(name, "member_not_voting", message, self.admission(place), None, advice)
 
     def former_member(self, place: Place, *, is_foreign: bool) -> Finding:
         """No member list has this server, so only the operator knows whether it is still wanted."""

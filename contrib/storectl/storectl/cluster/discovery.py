@@ -7,11 +7,10 @@ timeout itself, because libpq's covers neither name resolution nor queries.
 """
 
 import logging
-import os
 import queue
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from dataclasses import dataclass, field
 
 import psycopg2
@@ -26,7 +25,6 @@ from storectl.pki.expiry import find_expired
 
 log = logging.getLogger(__name__)
 
-HOST_OPTIONS = {"host": "PGHOST", "hostaddr": "PGHOSTADDR", "port": "PGPORT"}
 FACTS = """
     SELECT (SELECT oid::int8 FROM pg_extension WHERE extname = 'store') AS extension,
         coalesce(current_setting('store.initial_cluster', true), '') AS declared,
@@ -95,17 +93,6 @@ class Probe:
             return "; ".join(self.expired) or describe(self.error)
         assert self.node
         return f'"{self.node.name}" responds at this address'
-
-
-def split_hosts(given: dict[str, str]) -> Iterator[dict[str, str]]:
-    """Separate the hosts of a connection string, which libpq would try one after another."""
-    lists = {k: given.get(k, os.getenv(env, "")).split(",") for k, env in HOST_OPTIONS.items()}
-    count = max(len(lists["host"]), len(lists["hostaddr"]))
-    if "service" in given or "PGSERVICE" in os.environ or count == 1:
-        yield given
-        return
-    for i in range(count):
-        yield given | {key: values[i % len(values)] for key, values in lists.items()}
 
 
 @dataclass

@@ -33,7 +33,7 @@ ROLES = {
 
 def not_ready(session: Session) -> str | None:
     state = state_of(session)
-    if state.is_out:
+    if state.is_out and not state.is_repairing:
         hint = f'Rebuild it with "storectl member replace {state.name}".'
         if state.problem("data_directory_copied"):
             hint += (

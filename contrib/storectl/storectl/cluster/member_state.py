@@ -16,6 +16,7 @@ QUERY = """
 """
 FORKED = ("log_forked", "history_forked")
 GRANTS_DIFFER = ("grants_missing", "grants_differ")
+DAMAGED = ("data_damaged", "log_damaged")
 
 
 class Phase(StrEnum):
@@ -55,6 +56,7 @@ class MemberState:
     health: str = "CRITICAL"
     message: str = ""  # for display only
     problems: list[Problem] = field(default_factory=list)
+    has_codes: bool = False  # it is of release 0.4 or later, and so checks and repairs itself
 
     @property
     def is_active(self) -> bool:
@@ -74,6 +76,13 @@ class MemberState:
     def has_leader(self) -> bool:
         return self.is_active and self.leader is not None
 
+    @property
+    def is_repairing(self) -> bool:
+        """A damaged member reports nothing about its repair until the leader has answered."""
+        if not self.has_codes or self.problem("repair_refused", "damage_recurs"):
+            return False
+        return bool(self.problem("repairing", "repair_waiting", *DAMAGED))
+
     def problem(self, *codes: str) -> Problem | None:
         return next((problem for problem in self.problems if problem.code in codes), None)
 
@@ -85,7 +94,8 @@ def has_codes(session: Session) -> bool:
 
 
 def state_of(session: Session) -> MemberState:
-    row = session.rows(QUERY)[0] if has_codes(session) else old_releases.read_state(session)
+    is_current = has_codes(session)
+    row = session.rows(QUERY)[0] if is_current else old_releases.read_state(session)
     phase = row["phase"]
     return MemberState(
         name=row["name"] or session.value("SHOW store.node_name") or "-",
@@ -102,6 +112,7 @@ def state_of(session: Session) -> MemberState:
         health=row["status"],
         message=row["message"],
         problems=[Problem(p["code"], p["members"], p["objects"]) for p in row["problems"]],
+        has_codes=is_current,
     )
 
 
@@ -117,10 +128,3 @@ def settled_state_of(session: Session, timeout: float) -> MemberState:
 
     wait_for(starting, timeout)
     return state
-
-
-def tables_are_intact(session: Session, state: MemberState) -> bool:
-    """Compare the rows with the server's own digest, which needs a superuser but no quorum."""
-    if has_codes(session):
-        return bool(session.value("SELECT store_internal.tables_are_intact()"))
-    return old_releases.tables_are_intact(session, state.phase)

@@ -18,6 +18,7 @@ from functools import partial
 import psycopg2
 from psycopg2.extensions import make_dsn
 
+from storectl import integrity
 from storectl.cluster import member_list, operations
 from storectl.cluster.member_state import Phase, settled_state_of, state_of
 from storectl.cluster.operations import RefoundingRecord
@@ -152,6 +153,8 @@ class Refounding:
     def found(self, activity: str, query: str, *arguments: object) -> None:
         """Remove the other members, and run the statement that founds the new cluster."""
         self.check_reachable()
+        # The server checks too, but only once the sound members have been removed.
+        integrity.require(self.founder, integrity.STATE_AND_HISTORY)
         self.record(self.plan)
         for member in self.founder.members():
             if not member["is_self"]:
@@ -184,6 +187,8 @@ class Refounding:
     def rebuild(self) -> None:
         """Return once all members of the plan are voters of the founder's cluster, and agree."""
         wait_for(partial(not_serving, self.founder), self.timeout)
+        if self.others:
+            integrity.require(self.founder, integrity.STATE_AND_HISTORY)
         for name, other in self.others.items():
             self.rejoin(name, other)
         for name, other in self.others.items():

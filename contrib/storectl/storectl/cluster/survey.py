@@ -8,18 +8,20 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 
 from storectl.cluster import member_list, operations
-from storectl.cluster.discovery import HOST_OPTIONS, Discovery, Node, Probe, split_hosts
+from storectl.cluster.discovery import Discovery, Node, Probe
 from storectl.cluster.member_list import Address
 from storectl.cluster.member_state import Phase
 from storectl.cluster.operations import Operation
 from storectl.cluster.ping import Cause
 from storectl.cluster_id import succeeds
 from storectl.database import (
+    HOST_OPTIONS,
     Login,
     Row,
     Session,
     is_unavailable,
     learn_cluster_id,
+    split_hosts,
     warn_of_other_cluster,
 )
 from storectl.errors import CommandError, Exit

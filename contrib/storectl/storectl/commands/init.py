@@ -3,9 +3,9 @@
   sudo storectl init certs/a
 
 Creates a server or adopts the one on the member's port, configures TLS, roles
-and production settings, and starts it.  Members can be initialized in any
-order; the cluster forms when the last one is.  If the cluster already exists,
-the member joins it and gets its roles and grants.
+and production settings, and starts it.  An empty server gets data checksums.
+Members can be initialized in any order; the cluster forms when the last one is.
+If the cluster already exists, the member joins it and gets its roles and grants.
 
 Repeat the command to finish an interrupted run, or to install renewed
 certificates.  A member that has lost its data needs the current directory:
@@ -35,7 +35,7 @@ from storectl.cluster.ping import Cause
 from storectl.cluster_id import succeeds
 from storectl.database import Session
 from storectl.errors import CommandError, Exit
-from storectl.host import configuration, creation, major_upgrade
+from storectl.host import checksums, configuration, creation, major_upgrade
 from storectl.host.server import Server, check_shell_safe
 from storectl.host.supervisor import Supervisor
 from storectl.output import confirm, progress, report, wait_for, warn
@@ -285,6 +285,8 @@ def run(options: Namespace) -> Exit:
         confirm_restart(server, files, options)
     configuration.install(server, files)
     creation.finish(server)
+    if not (options.foreground and server.is_running()):
+        checksums.enable(server)
 
     set_up = partial(enroll, server, bundle, source, options)
     if options.foreground:

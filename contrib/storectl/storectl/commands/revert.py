@@ -16,8 +16,8 @@ from typing import Any
 
 from psycopg2.errors import SerializationFailure
 
-from storectl import arguments
-from storectl.database import Row, Session, connect
+from storectl import arguments, integrity
+from storectl.database import Row, Session
 from storectl.errors import CommandError, Exit
 from storectl.history import diff
 from storectl.history.coverage import timestamp
@@ -279,18 +279,27 @@ def warn_of_writers(live: Object) -> None:
             )
 
 
+def find_past(
+    session: Session, cluster: Cluster | None, options: Namespace
+) -> tuple[Session, Target, str, int, Object]:
+    with integrity.checked(session, integrity.STATE_AND_HISTORY):
+        target = resolve_target(session, options)
+        origins = shared.live_origins(session, target, options)
+        origin = shared.choose_origin(session, cluster, target, origins, options)
+        if origin is None:
+            raise not_live(session, target, options)
+        if options.to.isascii() and options.to.isdigit():
+            revision, past = state_of_revision(session, target, origin, int(options.to))
+        else:
+            revision, past = state_of_time(session, cluster, target, origin, options)
+    return session, target, origin, revision, past
+
+
 def run(options: Namespace) -> Exit:
     cluster = shared.open_cluster(options)
-    session = connect(options)
-    target = resolve_target(session, options)
-    origins = shared.live_origins(session, target, options)
-    origin = shared.choose_origin(session, cluster, target, origins, options)
-    if origin is None:
-        raise not_live(session, target, options)
-    if options.to.isascii() and options.to.isdigit():
-        revision, past = state_of_revision(session, target, origin, int(options.to))
-    else:
-        revision, past = state_of_time(session, cluster, target, origin, options)
+    session, target, origin, revision, past = integrity.on_any_member(
+        options, partial(find_past, cluster=cluster, options=options)
+    )
     if options.output:
         shared.print_manifests([manifests.portable(past)])
         return Exit.OK

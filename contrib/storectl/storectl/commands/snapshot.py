@@ -16,6 +16,9 @@ data.  If it is interrupted, repeat it.
 With --prefix, only the etcd keys of one tenant are saved.  They are restored into
 a live store, from such a file, a full snapshot or the history.  That needs the
 write-keys grant on the prefix, and leaves all other keys alone.
+
+If a member is damaged or unavailable, the others are tried.  A snapshot without the
+history neither replaces nor prunes one that has it.
 """
 
 import os
@@ -23,11 +26,12 @@ from argparse import ArgumentParser, ArgumentTypeError, Namespace
 from collections.abc import Iterable, Iterator
 from contextlib import closing
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 import psycopg2
 
-from storectl import arguments, cluster_id
+from storectl import arguments, cluster_id, integrity
 from storectl.backup import backup_files
 from storectl.backup.snapshot_file import MAX_PREFIX_BYTES, MEGABYTE, SnapshotFile, read_chunks
 from storectl.bundle import Bundle
@@ -130,18 +134,9 @@ def check_cluster(options: Namespace, file: SnapshotFile) -> None:
         )
 
 
-def save(options: Namespace) -> Exit:
-    """Save a snapshot.  It replaces only an earlier snapshot of the same cluster."""
-    path = options.file.resolve()
+def save_from(session: Session, options: Namespace, path: Path) -> SnapshotFile:
+    """The server checks a whole snapshot itself, and sources.save() that of a prefix."""
     is_dated = options.keep is not None
-    if not is_dated:
-        backup_files.existing(path)  # to fail early
-    elif options.keep < 1 or not path.is_dir():
-        message = "--keep needs a positive count and an existing directory"
-        raise CommandError(message, code=Exit.USAGE)
-    if options.prefix and options.history:
-        raise CommandError("the snapshot of a prefix cannot have the history", code=Exit.USAGE)
-    session = connect(options)
     check_unfinished(session)
     if options.prefix:
         from storectl.backup.tenant import sources  # protobuf is slow to import
@@ -155,6 +150,21 @@ def save(options: Namespace) -> Exit:
         check_cluster(options, new)
         saved = replace(file, path=path / backup_files.dated_name(file) if is_dated else path)
         backup_files.publish(new, saved.path)
+    return saved
+
+
+def save(options: Namespace) -> Exit:
+    """Save a snapshot.  It replaces only an earlier snapshot of the same cluster."""
+    path = options.file.resolve()
+    is_dated = options.keep is not None
+    if not is_dated:
+        backup_files.existing(path)  # to fail early
+    elif options.keep < 1 or not path.is_dir():
+        message = "--keep needs a positive count and an existing directory"
+        raise CommandError(message, code=Exit.USAGE)
+    if options.prefix and options.history:
+        raise CommandError("the snapshot of a prefix cannot have the history", code=Exit.USAGE)
+    saved = integrity.on_any_member(options, partial(save_from, options=options, path=path))
     if is_dated and saved.cluster_id:
         backup_files.prune(saved, path, options.keep)
     elif is_dated:

@@ -1,11 +1,12 @@
-"""Show all members, with their lag, versions, size, certificate expiry and problems.
+"""Show all members, with their lag, versions, certificate expiry, last check and problems.
 
 Checks every member that the certificate directory, a store.initial_cluster, a
 membership or an unfinished restore, cutover or recovery declares.  Prints a stable
 code for each problem, and the command that repairs it.
 
 Exits with 0 if all members are healthy, 4 if the cluster serves clients but has
-problems, and 3 if no member serves.  The role needs store.grant_monitor().
+problems, and 3 if no member serves.  The warnings checksums_off and amcheck_missing
+are shown, but do not change the exit status.  The role needs store.grant_monitor().
 On a member, the server's owner can run it without options.
 """
 
@@ -17,7 +18,7 @@ from psycopg2.extensions import parse_dsn
 
 from storectl import arguments
 from storectl.bundle import OUTDATED_DIRECTORY
-from storectl.cluster.diagnosis import Commands, Diagnosis, Finding, Place
+from storectl.cluster.diagnosis import PERMANENT, Commands, Diagnosis, Finding, Place
 from storectl.cluster.ping import Cause
 from storectl.cluster.survey import Survey
 from storectl.database import Login, Row, Session, learn_cluster_id
@@ -27,10 +28,11 @@ from storectl.output import Table, printable, progress, report
 FIELDS = (
     *("cluster_id", "term", "commit_index", "applied_index", "protocol"),
     *("lag", "version", "size_bytes", "certificate_expiry", "postgresql"),
+    *("last_check", "check_age_minutes"),
 )
 HEADER = (
     *("NAME", "ADDRESS", "STATE", "HEALTH", "LAG", "VERSION", "SIZE", "CERT EXPIRY"),
-    *("POSTGRESQL", "PROBLEMS"),
+    *("POSTGRESQL", "CHECKED", "PROBLEMS"),
 )
 DEFAULT_TIMEOUT = 2
 MAX_TIMEOUT = 3600
@@ -45,6 +47,12 @@ CERTIFICATES = """
         min(last) < now() + interval '30 days' AS expires_soon
     FROM (SELECT min(not_after), max(not_after) FROM store.certificates GROUP BY file, subject)
         AS c (first, last)
+"""
+MAY_READ_CHECK = "SELECT has_table_privilege(to_regclass('store.integrity'), 'SELECT')"
+LAST_CHECK = """
+    SELECT to_json(last_check) AS last_check,
+        (extract(epoch FROM greatest(now() - last_check, '0')) / 60)::int AS check_age_minutes
+    FROM store.integrity WHERE last_check IS NOT NULL
 """
 
 
@@ -65,6 +73,8 @@ def choose_timeout(options: Namespace) -> float:
 
 def read_details(session: Session) -> Row:
     (details,) = session.rows(DETAILS)
+    for row in session.rows(LAST_CHECK) if session.value(MAY_READ_CHECK) else []:
+        details |= row
     return details if details["version"] == "0.1" else details | session.rows(CERTIFICATES)[0]
 
 
@@ -112,8 +122,15 @@ def cells(row: Row) -> list[object]:
         row["size_bytes"] and f"{row['size_bytes'] / 2**20:.0f} MB",
         "expired" if row["has_expired"] else expiry,
         row["postgresql"],
+        row["last_check"] and f"{row['check_age_minutes']} min ago",
         row["problems"] and " ".join([*row["problems"].split(), f"[{', '.join(row['codes'])}]"]),
     ]
+
+
+def is_healthy(row: Row) -> bool:
+    """Scripts wait for success between the steps of an upgrade, so it must be attainable."""
+    is_permanent = row["health"] == "WARNING" and set() < set(row["codes"]) <= set(PERMANENT)
+    return is_permanent or row["health"] == "OK"
 
 
 def print_findings(findings: list[Finding]) -> None:
@@ -146,8 +163,7 @@ def run(options: Namespace) -> Exit:
     logs_in = any(f.command and not f.host and f.kind != "certificate" for f in findings)
     if logs_in and not survey.reference.session.is_superuser():
         progress(f"hint: This role cannot run the repairs. {SUPERUSER_HINT}")
-    health = {row["health"] for row in rows}
-    if health == {"OK"} and not findings:
+    if all(map(is_healthy, rows)) and all(finding.code in PERMANENT for finding in findings):
         if survey.bundle and survey.bundle.cluster_id is None:
             learn_cluster_id(survey.bundle, diagnosis.reference.session, diagnosis.cluster_id)
         return Exit.OK

@@ -11,9 +11,11 @@ Live objects are never overwritten, and an interrupted run can be repeated.
 
 from argparse import ArgumentParser, Namespace
 from collections import Counter
+from functools import partial
+from typing import NamedTuple
 
-from storectl import arguments
-from storectl.database import Session, connect
+from storectl import arguments, integrity
+from storectl.database import Session
 from storectl.errors import CommandError, Exit
 from storectl.history.subject import (
     TIME_HELP,
@@ -33,6 +35,14 @@ from storectl.undo.creation import Creator
 from storectl.undo.states import RESTORE, History, State, amount, listing
 
 PLAN_COLUMNS = ("kind", "namespace", "name", "revision", "action")
+
+
+class Prepared(NamedTuple):
+    session: Session
+    origin: str
+    found: selection.Selection
+    plan: list[State]
+    is_partial: bool
 
 
 def configure(parser: ArgumentParser) -> None:
@@ -201,20 +211,26 @@ def write(session: Session, origin: str, plan: list[State], options: Namespace) 
     return Exit.OK
 
 
+def prepare(session: Session, cluster: Cluster | None, options: Namespace) -> Prepared:
+    with integrity.checked(session, integrity.STATE_AND_HISTORY):
+        target = resolve_target(session, options)
+        warn_of_missing_zone(session, options.at)
+        filters = rules.Filters(HistoryCatalog(session), options)
+        origin = find_origin(session, cluster, target, options)
+        named = [*filters.named, f"{target.kind.name}/{target.name}"]
+        session.rows("SET jit = off; BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY")
+        found, plan, is_partial = make_plan(
+            History(session, origin, options.selector, named), cluster, target, filters, options
+        )
+        session.rows("COMMIT")
+    return Prepared(session, origin, found, plan, is_partial)
+
+
 def run(options: Namespace) -> Exit:
     cluster = shared.open_cluster(options)
-    session = connect(options)
-    target = resolve_target(session, options)
-    warn_of_missing_zone(session, options.at)
-    filters = rules.Filters(HistoryCatalog(session), options)
-    origin = find_origin(session, cluster, target, options)
-    named = [*filters.named, f"{target.kind.name}/{target.name}"]
-    session.rows("SET jit = off; BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY")
-    found, plan, is_partial = make_plan(
-        History(session, origin, options.selector, named), cluster, target, filters, options
+    session, origin, found, plan, is_partial = integrity.on_any_member(
+        options, partial(prepare, cluster=cluster, options=options)
     )
-    session.rows("COMMIT")
-
     creator = Creator(cluster, plan) if cluster else None
     if creator:
         creator.complete_plan()

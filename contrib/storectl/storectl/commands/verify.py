@@ -40,7 +40,10 @@ def run(options: Namespace) -> Exit:
         if skipped:
             hint = 'See "storectl status".'
         elif 2 * sum(bool(row["agrees"]) for row in rows) > len(rows):
-            hint = f'A majority agrees. Run "storectl member replace {differing[0]}".'
+            hint = (
+                f'A majority agrees. Run "storectl member replace {differing[0]}", unless'
+                ' "storectl status" shows that the member repairs itself.'
+            )
         raise CommandError(f"verification failed on {', '.join(differing)}", hint)
     if not rows or not all(row["agrees"] for row in rows):
         raise CommandError("not all members were checked", 'See "storectl status".', Exit.DEGRADED)

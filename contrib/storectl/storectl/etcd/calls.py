@@ -5,7 +5,7 @@ import struct
 from collections.abc import Sequence
 
 from storectl.database import Session
-from storectl.errors import CommandError
+from storectl.errors import CommandError, Exit, MemberError
 from storectl.etcd.client import MIRROR_RECORDS, shown, status_error
 from storectl.etcd.messages import Message, classes_of, prefix_end
 
@@ -51,6 +51,8 @@ def decode(method: str, answer: bytes) -> Message:
         raise PermissionDenied(str(error), hint)
     if answer[0] == FAILED_PRECONDITION:
         raise FailedPrecondition(str(error))
+    if can_retry and error.code == Exit.UNAVAILABLE:
+        raise MemberError(str(error), code=error.code)
     if "database space exceeded" in text:
         error.hint = 'A quota or the disk is full; see "storectl quota list" and "storectl status".'
     raise error

@@ -43,7 +43,7 @@ ESCAPE = re.compile(rb"''|\\([0-7]{1,3})|\\(.)")
 DIRECTIVES = ("include", "include_if_exists", "include_dir")
 LETTER_ESCAPES = {"b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t"}
 HBA_BLOCK = re.compile(rb"^# BEGIN storectl\n.*?^# END storectl\n", re.M | re.S)
-STORE_WORKERS = 10
+STORE_WORKERS = 11
 # Creating WAL segments stalls commits, so keep enough of them to recycle.
 WAL_MINIMUM_MB = {"min_wal_size": 2048, "max_wal_size": 4096}
 # With less, installing a Raft snapshot waits whenever a WAL segment is flushed.

@@ -11,6 +11,7 @@ from contextlib import suppress
 
 import psycopg2
 
+from storectl import integrity
 from storectl.errors import CommandError
 from storectl.etcd.calls import decode
 from storectl.etcd.client import Compacted, shown
@@ -55,11 +56,16 @@ class Cutover:
                     raise CommandError(message, "Stop all API servers, and repeat the command.")
         return max(goal, feed.revision)
 
+    def checked_contents(self) -> dict[bytes, Stored]:
+        """Damage could hide a surplus key, which the other members would serve afterwards."""
+        with integrity.checked(self.target.session, integrity.STATE):
+            return self.target.contents()
+
     def verify(self, revision: int) -> None:
         """Compare every key and value of both sides."""
         listed, self.locks = [], LockOrder(self.target)
         with ThreadPoolExecutor(1) as pool:
-            contents = pool.submit(self.target.contents)
+            contents = pool.submit(self.checked_contents)
             for kv in self.source.scan(self.follower.prefix, revision):
                 key, value = self.follower.rename(kv.key), kv.value
                 if value.startswith(BOUND_TO_KEY) and key != kv.key:

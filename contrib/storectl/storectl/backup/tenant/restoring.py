@@ -13,17 +13,19 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
 from psycopg2.errors import ReadOnlySqlTransaction
 
+from storectl import integrity
 from storectl.backup.snapshot_file import SnapshotFile
 from storectl.backup.tenant import leases, records, sources
 from storectl.backup.tenant.records import Key, Lease
 from storectl.backup.tenant.sources import Scope
 from storectl.cluster_id import is_related
-from storectl.database import Session, connect
+from storectl.database import Session
 from storectl.errors import CommandError, Exit
 from storectl.etcd.calls import EtcdCalls, FailedPrecondition, await_deletion, call, decode
 from storectl.etcd.client import shown
@@ -283,24 +285,33 @@ def conclusion(plan: Plan, scope: Scope, revision: int) -> str:
     return f"{subject} at revision {revision}{rest}"
 
 
-def run(options: Namespace) -> Exit:
+def prepare(
+    session: Session, options: Namespace, path: Path
+) -> tuple[Session, SnapshotFile, Scope, Plan]:
+    """A key that is missing from the past would be deleted, so the member must be sound."""
     prefix: bytes = options.prefix
-    with ExitStack() as cleanup:
-        session = connect(options)
-        path, scope = options.file, Scope(prefix)
-        if path is None:
-            descriptor, name = tempfile.mkstemp(prefix="storectl-", suffix=".snapshot")
-            os.close(descriptor)
-            path = Path(name)
-            cleanup.callback(path.unlink)
-            scope = spool_past(session, options, path)
+    with integrity.checked(session, integrity.STATE_AND_HISTORY if options.at else integrity.STATE):
+        scope = Scope(prefix) if options.file else spool_past(session, options, path)
         file = SnapshotFile.verify(path)
         if not prefix.startswith(file.prefix or b""):
             raise CommandError(f"{path} has only the prefix {shown(file.prefix or b'')}")
         if options.file:
             describe_source(session, file)
+        return session, file, scope, make_plan(session, file, scope)
 
-        plan = make_plan(session, file, scope)
+
+def run(options: Namespace) -> Exit:
+    prefix: bytes = options.prefix
+    with ExitStack() as cleanup:
+        path = options.file
+        if path is None:
+            descriptor, name = tempfile.mkstemp(prefix="storectl-", suffix=".snapshot")
+            os.close(descriptor)
+            path = Path(name)
+            cleanup.callback(path.unlink)
+        session, file, scope, plan = integrity.on_any_member(
+            options, partial(prepare, options=options, path=path)
+        )
         counts = Counter(action for _, action in plan.actions())
         result = {action: counts[action] for action in ACTIONS} | {"revision": file.revision}
         check_quotas(session, plan, prefix)
@@ -316,7 +327,7 @@ def run(options: Namespace) -> Exit:
                 # The time may have left the default history when the command is repeated.
                 on_success = cleanup.pop_all()
                 progress(f"if this fails, restore {path} instead of using --at, and then delete it")
-            with leases.kept_alive(connect(options), plan.choices):
+            with leases.kept_alive(Session(session.parameters), plan.choices):
                 with partial_unless_done(prefix):
                     write(session, plan, file, prefix)
                 check_result(session, plan, scope)

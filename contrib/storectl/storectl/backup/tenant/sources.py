@@ -4,6 +4,7 @@ import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 
+from storectl import integrity
 from storectl.backup.tenant import records
 from storectl.backup.tenant.records import Key, Lease
 from storectl.database import Session
@@ -89,10 +90,11 @@ def cluster_id_of(session: Session) -> str | None:
 
 
 def save(session: Session, prefix: bytes) -> Iterator[bytes]:
-    """Yield a snapshot file of the prefix, at one revision."""
-    revision = check_readable(session, prefix)
-    cluster_id = cluster_id_of(session)
-    return records.write(prefix, revision, cluster_id, current(session, prefix, revision))
+    """Yield a snapshot file of the prefix, at one revision.  Damage fails it after the end."""
+    with integrity.checked(session, integrity.STATE):
+        revision = check_readable(session, prefix)
+        cluster_id = cluster_id_of(session)
+        yield from records.write(prefix, revision, cluster_id, current(session, prefix, revision))
 
 
 def origin_of(session: Session, prefix: bytes) -> str:

@@ -8,9 +8,11 @@ from uuid import UUID
 
 import psycopg2
 
+from storectl import integrity
+from storectl.cluster import old_releases
 from storectl.cluster.discovery import Node, Probe
 from storectl.cluster.member_list import Address, is_connected
-from storectl.cluster.member_state import MemberState, Phase, settled_state_of, tables_are_intact
+from storectl.cluster.member_state import MemberState, Phase, settled_state_of
 from storectl.cluster.operations import Operation, RecoveryRecord
 from storectl.cluster.ping import Cause
 from storectl.cluster.recovery import writes
@@ -21,6 +23,7 @@ from storectl.output import wait_for
 
 APPLICATION = "storectl recover"
 ELECTION_SECONDS = 20
+DETACHING_SECONDS = 20
 # The statement of a killed run continues on the server, and may yet found a cluster.
 EARLIER_RUN = """
     SELECT 'process ' || pid || ' of another "storectl recover" is still running'
@@ -157,7 +160,9 @@ def find_corruption(node: Replica, timeout: float) -> str | None:
         nonlocal problem
         node.state = settled_state_of(node.session, timeout)
         try:
-            if not tables_are_intact(node.session, node.state):
+            if node.state.has_codes:
+                problem = integrity.find_damage(node.session, integrity.STATE_AND_HISTORY)
+            elif not old_releases.tables_are_intact(node.session, node.state.phase):
                 problem = "its tables do not match its applied log entries"
         except psycopg2.Error as error:
             if error.pgcode in ("40001", "55000"):  # it has compacted or detached meanwhile
@@ -168,13 +173,30 @@ def find_corruption(node: Replica, timeout: float) -> str | None:
         return None
 
     wait_for(check, timeout)
+    if problem is None and node.state.problem("data_damaged"):
+        return "it has detached because its data was damaged"
     return problem
 
 
-def read_writes(node: Replica, timeout: float) -> None:
+def is_detaching(node: Replica, timeout: float) -> bool:
+    """A finding takes a member out of service, unless release 0.3 has caused it."""
+    node.state = state = settled_state_of(node.session, timeout)
+    stays = state.problem("repairing", "old_history_damaged")
+    return state.has_codes and state.is_active and not stays
+
+
+def examine(node: Replica, timeout: float) -> None:
+    """Let a corrupt member detach first, or the plan would count on it to serve."""
     node.session.rows("SET store.read_consistency = local")
     if node.cluster_id:
         node.corruption = find_corruption(node, timeout)
+    deadline = time.monotonic() + min(timeout, DETACHING_SECONDS)
+    while node.corruption and is_detaching(node, timeout) and time.monotonic() < deadline:
+        time.sleep(0.1)
+
+
+def read_writes(node: Replica) -> None:
+    if node.cluster_id:
         node.data = writes.read(node.session)
 
 
@@ -185,14 +207,15 @@ def take(login: Login, timeout: float) -> Inventory:
         Replica(node.name, at, node.session, node.state, dict(node.known), node.records.recovery)
         for node, at in sorted(present.items(), key=lambda each: each[0].name)
     ]
-    deadline = time.monotonic() + (0 if survey.is_renumbered else ELECTION_SECONDS)
     with ThreadPoolExecutor(16) as pool:
+        list(pool.map(partial(examine, timeout=timeout), found))
+        deadline = time.monotonic() + (0 if survey.is_renumbered else ELECTION_SECONDS)
         while True:
             list(pool.map(partial(confirm_quorum, timeout=timeout), found))
             if time.monotonic() > deadline or not any(may_elect(node, found) for node in found):
                 break
             time.sleep(0.2)
-        list(pool.map(partial(read_writes, timeout=timeout), found))
+        list(pool.map(read_writes, found))
     bundles = login.bundle.with_siblings() if login.bundle else []
     recorded = {each.cluster_id for each in bundles if each.cluster_id}
     unfinished = [operation for operation in survey.unfinished if operation.kind != "recovery"]

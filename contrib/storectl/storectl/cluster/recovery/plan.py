@@ -113,6 +113,12 @@ def choose(found: Inventory, candidates: list[Replica]) -> Replica:
             return source
     if len({node.cluster_id for node in candidates}) > 1:
         raise CommandError("the members belong to separate clusters", hint)
+    sound = [node for node in candidates if not node.corruption]
+    if not sound:
+        hint = "Restore a backup, or name the member whose remains you want to keep with --from."
+    elif len(sound) < len(candidates):
+        best = max(sound, key=rank).name
+        hint = f'Compare the choices above. To keep a sound member, use "--from {best}".'
     message = "histories are forked, corrupt or incomplete: each choice may lose data"
     raise CommandError(message, hint)
 

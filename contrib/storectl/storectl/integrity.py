@@ -1,0 +1,101 @@
+"""Keeps a command from destroying anything on the strength of one member's damaged copy.
+
+A page that reads as zeros can hide rows without an error.  So a command reads what it needs, lets
+the member check itself, and only then writes:
+
+    def prepare(session):
+        with checked(session, STATE):
+            return session, make_plan(session)
+
+    session, plan = on_any_member(options, prepare)
+
+The check comes after the reading, because damage lasts until the tables are replaced.
+"""
+
+from argparse import Namespace
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from typing import TypeVar
+
+import psycopg2
+
+from storectl.database import Session, connections, describe, is_unavailable
+from storectl.errors import Exit, MemberError
+from storectl.output import warn
+
+Result = TypeVar("Result")
+
+# The parts of store.check_integrity().
+STATE = ("state",)
+STATE_AND_HISTORY = ("state", "history")
+
+# Damage, and what a reader gets when its member is removed and emptied for a repair.
+MEMBER_SQLSTATES = ("XX", "58", "55000", "57014", "40P01")
+
+# The result is null for the SQL objects of 0.3 and earlier.
+MAY_CHECK = """
+    SELECT has_function_privilege(to_regprocedure('store.check_integrity(text[])'), 'EXECUTE')
+"""
+# A repair and the installation of a Raft snapshot both give this table a new file.
+GENERATION = "SELECT pg_relation_filenode('store.resources')"
+HINT = 'Repeat the command on another member. "storectl status" shows which are sound.'
+
+
+def find_damage(session: Session, parts: Sequence[str]) -> str | None:
+    """Return the first finding of the member's own check.  Earlier releases have no check."""
+    may_check = session.value(MAY_CHECK)
+    if may_check is False:
+        warn("this role may not check the member for damage; repeat its grants")
+    if not may_check:
+        return None
+    problem: str | None = session.value(
+        "SELECT problem FROM store.check_integrity(%s)", list(parts)
+    )
+    return problem
+
+
+def name_of(session: Session) -> str:
+    """Unlike the member's name, its address is known without a privilege."""
+    return f"the member at {session.connection.info.host}:{session.connection.info.port}"
+
+
+def require(session: Session, parts: Sequence[str]) -> None:
+    """Fail if these parts of a member are damaged."""
+    if problem := find_damage(session, parts):
+        message = f"{name_of(session)} is corrupt, so its data was not used: {problem}"
+        raise MemberError(message, HINT)
+
+
+@contextmanager
+def checked(session: Session, parts: Sequence[str]) -> Iterator[None]:
+    """Fail at the end of the block, unless what it has read from these parts was intact."""
+    generation = session.value(GENERATION)
+    yield
+    require(session, parts)
+    if session.value(GENERATION) != generation:
+        message = f"{name_of(session)} was rebuilt while it was read, so its data was not used"
+        raise MemberError(message, "Repeat the command.", Exit.UNAVAILABLE)
+
+
+def concerns_member(error: Exception) -> bool:
+    """Tell whether another member may succeed."""
+    if isinstance(error, psycopg2.Error):
+        return is_unavailable(error) or (error.pgcode or "").startswith(MEMBER_SQLSTATES)
+    return isinstance(error, MemberError)
+
+
+def on_any_member(options: Namespace, work: Callable[[Session], Result]) -> Result:
+    """Repeat some work on the other members if one fails.  It must not write to the store."""
+    sessions = connections(options)
+    session = next(sessions)
+    while True:
+        try:
+            return work(session)
+        except (MemberError, psycopg2.Error) as error:
+            if not concerns_member(error):
+                raise
+            session.connection.close()  # its locks would delay the repair
+            if (other := next(sessions, None)) is None:
+                raise
+            warn(f"{describe(error)}\nTrying {name_of(other)} instead.")
+            session = other
