@@ -44,7 +44,8 @@ class Runbook:
         site.say(f"{on or 'workstation'}$ storectl {' '.join(words)}")
         if on:
             words += ("-D", str(on.data), "-c", f"unix_socket_directories={on.directory}")
-            words += ("--timeout", "20")
+            # The episodes test the operator's repairs, so no member may get ahead of them.
+            words += ("-c", "store.auto_repair=off", "--timeout", "20")
         else:
             environment["STORECTL_CERTS"] = "certs/admin"
         result = console.storectl(

@@ -8,6 +8,9 @@ from contextlib import nullcontext
 from pathlib import Path
 from unittest.mock import MagicMock, Mock, call, patch
 
+import psycopg2
+
+from storectl import integrity
 from storectl.backup.snapshot_file import SnapshotFile
 from storectl.backup.tenant import records, restoring, sources
 from storectl.cluster.enrollment import Enrollment
@@ -29,6 +32,10 @@ def kine_follower():
     state = Checkpoint(source="unix:///a.sock", source_prefix="/r/", revision=9)
     follower.target = Mock(prefix=b"/r/", state=state)
     return follower
+
+
+def members(*sessions):
+    return patch.object(integrity, "connections", lambda _: iter(sessions))
 
 
 class Clock:
@@ -125,6 +132,29 @@ class Guards(unittest.TestCase):
         ):
             self.assertRaisesRegex(CommandError, "changed during the cutover", finish, stored)
 
+    def test_cutover_does_not_trust_a_damaged_copy(self):
+        follower = kine_follower()
+        follower.source.scan.return_value, follower.target.contents.return_value = [], {}
+        with patch.object(integrity, "find_damage", return_value="a hole"):
+            self.assertRaisesRegex(CommandError, "corrupt", cutover.Cutover(follower).verify, 9)
+
+    def test_check_of_rebuilt_tables_vouches_for_nothing(self):
+        session = Mock(**{"value.side_effect": [16400, 16500]})
+        with (
+            patch.object(integrity, "find_damage", return_value=None),
+            self.assertRaisesRegex(CommandError, "was rebuilt"),
+            integrity.checked(session, integrity.STATE),
+        ):
+            pass
+
+    def test_only_a_failure_of_the_member_is_repeated(self):
+        lost = psycopg2.OperationalError("server closed the connection")
+        for error, attempts in (lost, 2), (CommandError("refused"), 1):
+            work = Mock(side_effect=error)
+            with members(Mock(), Mock()), patch.object(integrity, "warn"):
+                self.assertRaises(type(error), integrity.on_any_member, None, work)
+            self.assertEqual(work.call_count, attempts)
+
     def test_announced_address_cannot_weaken_tls(self):
         with patch("psycopg2.connect") as connect, patch.object(Session, "has_extension"):
             Session({"sslmode": "verify-full"}).to_address("host=b sslmode=disable")
@@ -138,7 +168,7 @@ class Guards(unittest.TestCase):
             path.write_bytes(previous)
             options = Namespace(file=path, keep=None, history=False, prefix=None)
             download = Mock(return_value=[previous[:-1] + b"x"])
-            with patch.multiple(snapshot, connect=MagicMock(), download=download):
+            with patch.object(snapshot, "download", download), members(MagicMock()):
                 self.assertRaisesRegex(CommandError, "truncated", snapshot.save, options)
             self.assertEqual(path.read_bytes(), previous)
 
@@ -257,8 +287,10 @@ class TenantRestore(unittest.TestCase):
         self.write, self.readable = Mock(), Mock()
         self.find_past = Mock(return_value=(sources.Scope(b"/blue/"), 9))
         steps = dict.fromkeys(("check_quotas", "check_result", "progress", "report"), Mock())
-        steps |= {"connect": MagicMock(), "warn": Mock(), "write": self.write}
+        steps |= {"Session": MagicMock(), "warn": Mock(), "write": self.write}
         self.enterContext(patch.multiple(restoring, **steps))
+        self.enterContext(members(MagicMock()))
+        self.enterContext(patch.object(integrity, "find_damage", return_value=None))
         reads = {"check_readable": self.readable, "find_past": self.find_past}
         self.enterContext(patch.multiple(sources, past=lambda *_: self.KEYS, **reads))
 

@@ -9,11 +9,12 @@ from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
-from unittest.mock import MagicMock, Mock, patch
+from unittest.mock import ANY, MagicMock, Mock, patch
 from uuid import UUID
 
 import psycopg2
 
+from storectl import integrity
 from storectl.backup import backup_files
 from storectl.bundle import Bundle, Member
 from storectl.cluster import (
@@ -230,7 +231,56 @@ class Surveys(unittest.TestCase):
     def test_codes_are_documented(self):
         manual = (Path(__file__).parents[2] / "doc/troubleshooting.md").read_text()
         documented = re.findall(r"^\| `([a-z_]+)` \|", manual, re.MULTILINE)
-        self.assertCountEqual(documented, [code for codes in KINDS.values() for code in codes])
+        own = [code for kind, codes in KINDS.items() for code in codes if kind != "integrity"]
+        self.assertCountEqual(documented, own)
+        server = (Path(__file__).parents[2] / "src/common/problem_codes.h").read_text()
+        self.assertLessEqual(set(KINDS["integrity"]), set(re.findall(r'"([a-z_]+)"', server)))
+
+
+class Damage(unittest.TestCase):
+    def advice_for(self, *codes, has_codes=True):
+        problems = [Problem(code) for code in codes]
+        damaged = answer("c", phase="detached", problems=problems, has_codes=has_codes)
+        return repairs(survey_of(answer("a", leader="a", role="leader"), answer("b"), damaged))
+
+    def test_repairing_member_is_left_alone(self):
+        for codes in ["data_damaged"], ["log_damaged"], ["fenced", "repair_waiting"], ["repairing"]:
+            self.assertEqual(self.advice_for(*codes), {"repairing": (None, ANY)})
+
+    def test_other_members_are_rebuilt(self):
+        rebuild = {"member_not_voting": ("storectl member replace c", ANY)}
+        self.assertEqual(self.advice_for("data_damaged", "repair_refused"), rebuild)
+        self.assertEqual(self.advice_for("log_damaged", has_codes=False), rebuild)
+
+    def test_recurring_damage_needs_other_hardware_first(self):
+        command, advice = self.advice_for("data_damaged", "damage_recurs")["damage_recurs"]
+        self.assertIsNone(command)
+        self.assertRegex(advice, "^First replace its disk.*member replace c$")
+
+    def test_member_that_has_detached_for_damage_is_corrupt(self):
+        state = MemberState("a", "detached", problems=[Problem("data_damaged")], has_codes=True)
+        with (
+            patch.object(inventory, "settled_state_of", return_value=state),
+            patch.object(integrity, "find_damage", return_value=None),
+        ):
+            self.assertIn("damaged", inventory.find_corruption(node("a", [1]), 0))
+
+    def test_damaged_founder_rebuilds_nobody(self):
+        job = Mock(others={"b": Mock()}, timeout=0)
+        with patch.object(integrity, "find_damage", return_value="a hole"):
+            self.assertRaisesRegex(CommandError, "corrupt", refounding.Refounding.rebuild, job)
+        job.rejoin.assert_not_called()
+
+    def test_old_gap_replaces_only_another(self):
+        gap = MemberState("a", cluster_id=OLD, problems=[Problem("old_history_damaged")])
+        sound = replace(gap, problems=[])
+        with (
+            patch.object(rebuilding, "state_of", lambda session: session.state),
+            patch.object(integrity, "find_damage", lambda _, parts: "history" in parts),
+        ):
+            rebuilding.check_source(Mock(state=gap), Mock(state=gap))
+            with self.assertRaisesRegex(CommandError, "corrupt"):
+                rebuilding.check_source(Mock(state=gap), Mock(state=sound))
 
 
 class Choice(unittest.TestCase):

@@ -120,6 +120,7 @@ $bytes = slurp_file("$top/plain");
 substr $bytes, 12, 8, pack 'q>', $revision + 1_000_000;
 overwrite("$top/later", $bytes);
 refuses(\&backups, save($node, "$top/later"), 1, qr/later than/, 'a later revision');
+refuses(\&backups, save($node, "$top/history"), 1, qr/has the history/, 'a file with history');
 
 mkdir "$top/$_" for qw(certs dated);
 overwrite("$top/certs/cluster.json", encode_json(
@@ -148,5 +149,12 @@ is_deeply([ sort glob "$top/dated/*" ],
 	'only the oldest dated file of this cluster is deleted');
 like(slurp_file("$top/age.prom"), qr/^store_backup_last_success_timestamp_seconds \d+$/m, 'metric');
 fails(save($node, "$top/dated", '--keep=0'), 2, qr/positive count/, 'at least one is kept');
+
+my $full = dated($node, '--history');
+change($node, 10);
+fails(save($node, "$top/dated", '--keep=1'), 0, qr/has the history/, 'pruning without --history');
+ok(-e $full && !-e $saved[2], 'deletes only files without history');
+dated($node, '--history', '--keep=1');
+ok(!-e $full, 'a newer history replaces it');
 
 done_testing();

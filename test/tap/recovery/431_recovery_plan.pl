@@ -14,7 +14,7 @@ my $seed = seed();
 local $ENV{CA_DIRECTORY} = PostgreSQL::Test::Utils::tempdir;
 
 succeeds([ 'certs', '-d', $ENV{CA_DIRECTORY}, 'a=127.0.0.1' ], 'a CA to corrupt');
-for my $group (qw(Surveys Choice Records Waiting Neighbors Backups Directory Fuzzing))
+for my $group (qw(Surveys Damage Choice Records Waiting Neighbors Backups Directory Fuzzing))
 {
 	my ($status, undef, $err) =
 	  capture('/usr/bin/python3', '-B', "$top/test/storectl/test_recovery.py", $group);

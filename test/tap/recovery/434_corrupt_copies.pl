@@ -8,10 +8,11 @@ use InitCluster qw(deploy port crash start sql await catch_up);
 use PostgreSQL::Test::Utils;
 use StoreCluster;
 use Storectl qw(capture succeeds fails);
+use StorectlDamage qw(lose hold_checks);
 use StorectlGuards qw(refuses files overwrite);
 use Test::More;
 
-my ($top, @names) = deploy();
+my ($top, @names) = deploy(qw(-c store.auto_repair=off -c store.check_interval=0));
 my @recover = ('recover', '--yes', '--timeout', $PostgreSQL::Test::Utils::timeout_default);
 my $backup = sub { files("$top/backup") };
 my $RETAINED = 'SELECT count(*) FROM store.retained_events_all';
@@ -39,20 +40,6 @@ sub keep_history_for
 			"SELECT pg_reload_conf() AND current_setting('store.history_retention') = '$time'");
 	}
 	return;
-}
-
-# Hide rows of a table, and return the function that puts them back.
-sub lose
-{
-	my ($name, $table, $condition) = @_;
-	my $insist = sub {
-		my $error = sql($name, "SET allow_system_table_mods = on; $_[0]");
-		return $error eq '' || die $error;
-	};
-
-	$insist->("CREATE TABLE lost AS SELECT * FROM $table WHERE $condition;"
-		  . " DELETE FROM $table WHERE $condition");
-	return sub { $insist->("INSERT INTO $table TABLE lost; DROP TABLE lost") };
 }
 
 # Replace the file of one of a's tables.  Its indexes stay as they are.
@@ -90,6 +77,7 @@ my @etcdctl = (program('etcdctl'), "--cacert=$top/certs/ca.crt",
 	(map { "--$_-timeout=${PostgreSQL::Test::Utils::timeout_default}s" } qw(dial command)),
 	"--cert=$top/certs/admin/client.crt", "--key=$top/certs/admin/client.key",
 	'--endpoints=' . sql('a', 'SELECT store_internal.raft_client_urls()'));
+my $release = hold_checks(@names);
 for my $loss ([ resources => q{name = 'old'} ], [ keys => 'true' ],
 	[ cluster_data => q{section = 'auth.quota'} ])
 {
@@ -97,9 +85,10 @@ for my $loss ([ resources => q{name = 'old'} ], [ keys => 'true' ],
 	my $repair = lose('a', "store.$table", $condition);
 
 	refuses($backup, save('a'), 1, qr/corrupt member "a"/, "a backup without a row of $table");
-	like((capture(@etcdctl, qw(snapshot save), "$top/etcd"))[2], qr/^Error.*corrupt/m, 'etcdctl');
-	like(sql('a', 'SELECT count(*) > 0 FROM store.export()'), qr/^t\nWARNING.*may be missing/,
-		'an export warns');
+	like((capture(@etcdctl, qw(snapshot save), "$top/etcd"))[2], qr/^Error.*corrupt/m, 'etcdctl')
+	  if $table eq 'keys';    # it tries many times
+	like(sql('a', 'SELECT count(*) > 0 FROM store.export()'), qr/^ERROR.*corrupt member "a"/,
+		'an export fails');
 	$repair->();
 }
 
@@ -108,6 +97,7 @@ my $segment = q{SELECT tableoid::regclass FROM store.events WHERE name = 'new'};
 my @repairs = map { lose($_, sql($_, $segment), q{name = 'new'}) } qw(b c);
 is(sql('a', $VERIFY), "a|t|\nb|$GAP\nc|$GAP", 'verify finds a lost event');
 $_->() for @repairs;
+$release->();
 
 # Only a comparison shows that part of a deletion of old keys is missing.
 capture(@etcdctl, qw(del 1 3));
@@ -123,9 +113,16 @@ catch_up(@names);
 
 replace_file('store.retained_events_all', "\0" x 8192);
 catch_up(@names);
+$release = hold_checks('a');
 is(sql($_, $VERIFY), "a|$GAP\nb|t|\nc|t|", "verify on $_ finds lost retained history") for qw(a b);
-refuses($backup, save('a', '--history'), 1, qr/has lost rows/, 'a backup of that history');
-succeeds(save('a'), 'the state alone can be saved');
+refuses($backup, save('a', '--history'), 1, qr/corrupt member "a"/, 'a backup of that history');
+succeeds([ map { s/backup$/state/r } @{ save('a') } ], 'the state alone can be saved');
+
+# The restart ends the suspicion, so only "storectl recover" can notice the damage.
+crash('a');
+$release->();
+start('a');
+catch_up('a');
 
 crash('c');
 sql('b', $DETACH);
@@ -134,7 +131,7 @@ for my $state (qw(active detached))
 {
 	fails([ @recover, qw(--dry-run --from a) ], 1, qr/"a" is corrupt.*--from b/s,
 		"the $state member without that history is refused");
-	sql('a', $DETACH);
+	is(sql('a', 'SELECT state FROM store.status'), 'detached', 'it is out of service');
 }
 fails(\@recover, 4, qr/founding a new cluster on "b"/, 'the sound member is chosen');
 is(sql('a', $RETAINED), 1, 'the retained history is back');
