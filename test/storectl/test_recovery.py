@@ -271,17 +271,6 @@ class Damage(unittest.TestCase):
             self.assertRaisesRegex(CommandError, "corrupt", refounding.Refounding.rebuild, job)
         job.rejoin.assert_not_called()
 
-    def test_old_gap_replaces_only_another(self):
-        gap = MemberState("a", cluster_id=OLD, problems=[Problem("old_history_damaged")])
-        sound = replace(gap, problems=[])
-        with (
-            patch.object(rebuilding, "state_of", lambda session: session.state),
-            patch.object(integrity, "find_damage", lambda _, parts: "history" in parts),
-        ):
-            rebuilding.check_source(Mock(state=gap), Mock(state=gap))
-            with self.assertRaisesRegex(CommandError, "corrupt"):
-                rebuilding.check_source(Mock(state=gap), Mock(state=sound))
-
 
 class Choice(unittest.TestCase):
     def refuses(self, pattern, *nodes, **options):

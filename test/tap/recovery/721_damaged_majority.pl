@@ -11,7 +11,7 @@ use StorectlDamage qw(lose hold_checks);
 use StorectlGuards qw(refuses);
 use Test::More;
 
-my ($top, @names) = deploy(qw(-c store.check_interval=0));
+my ($top, @names) = deploy(qw(-c store.check_interval=0 -c store.request_timeout=60s));
 my $NAMES = q{SET store.read_consistency = local;
 	SELECT string_agg(name, ' ' ORDER BY name) FROM store.resources};
 my $identities = sub { join ' ', map { sql($_, 'SELECT cluster_id FROM store.status') } @names };

@@ -87,15 +87,16 @@ sub serves_clients
 	return;
 }
 
-# Wait until the members are healthy, and return their status.
+# Wait until the members are healthy, and return their status.  Member b never gets checksums.
 sub healthy
 {
 	my (@names) = @_;
+	my $problems = q{SELECT count(*) FROM store.problems WHERE code <> 'checksums_off'};
 
 	for my $name (@names)
 	{
 		StoreCluster::poll("$name to be healthy",
-			sub { sql($name, 'SELECT * FROM store.health()') =~ /^OK/ });
+			sub { sql($name, $problems) eq '0' });
 	}
 	return StoreCluster::poll(
 		'status to succeed',

@@ -364,7 +364,7 @@ class Diagnosis:
         message = f'"{node.name}" is damaged, and there is no other member to repair it from'
         advice = (
             "This continues with what is left, and rows may be missing. Copy the data directory"
-            ' first. If you have a recent backup, see "Restore a backup" in disaster-recovery.md.'
+            ' first. For better ways, such as a backup, see "A lone member" in damage.md.'
         )
         command = self.commands.here("recover", "--from", node.name)
         return Finding(node.name, code, message, command, advice=advice)

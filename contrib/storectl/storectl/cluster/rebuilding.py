@@ -41,16 +41,6 @@ def stop_other_cluster(source: Session, target: Session) -> None:
         target.rows("SELECT store.detach(%s)", other)
 
 
-def check_source(source: Session, target: Session) -> None:
-    """The target's data may be the last sound copy, and is gone before the source's is read."""
-    state = state_of(target)
-    if state.cluster_id is None:
-        return
-    # If release 0.3 has corrupted every history, all members must first get the same one.
-    has_same_fault = all(each.problem("old_history_damaged") for each in (state, state_of(source)))
-    integrity.require(source, integrity.STATE if has_same_fault else integrity.STATE_AND_HISTORY)
-
-
 def admit(source: Session, target: Session, timeout: float, *, discard: bool) -> None:
     """Give the target the source's roles, grants, member list and data.  This can be repeated.
 
@@ -70,7 +60,9 @@ def admit(source: Session, target: Session, timeout: float, *, discard: bool) ->
         seed = {member_list.SEED: member_list.address_of(conninfo)}
         member_list.declare(target, entries or member_list.unparse(seed))
     elif discard:
-        check_source(source, target)
+        # The target may have the last sound copy, which is gone before the source's is read.
+        if target.cluster_id():
+            integrity.require(source, integrity.STATE_AND_HISTORY)
         stop_other_cluster(source, target)
     progress(f'copying roles and grants to "{name}"')
     with target.transaction():
