@@ -5,6 +5,7 @@ use warnings;
 
 use Borrowed qw(program);
 use InitCluster qw(deploy port crash start sql await catch_up);
+use IPC::Run;
 use PostgreSQL::Test::Utils;
 use StoreCluster;
 use Storectl qw(capture succeeds fails);
@@ -12,7 +13,8 @@ use StorectlDamage qw(lose hold_checks);
 use StorectlGuards qw(refuses files overwrite);
 use Test::More;
 
-my ($top, @names) = deploy(qw(-c store.auto_repair=off -c store.check_interval=0));
+my ($top, @names) =
+  deploy(qw(-c store.auto_repair=off -c store.check_interval=0 -c store.request_timeout=60s));
 my @recover = ('recover', '--yes', '--timeout', $PostgreSQL::Test::Utils::timeout_default);
 my $backup = sub { files("$top/backup") };
 my $RETAINED = 'SELECT count(*) FROM store.retained_events_all';
@@ -85,8 +87,14 @@ for my $loss ([ resources => q{name = 'old'} ], [ keys => 'true' ],
 	my $repair = lose('a', "store.$table", $condition);
 
 	refuses($backup, save('a'), 1, qr/corrupt member "a"/, "a backup without a row of $table");
-	like((capture(@etcdctl, qw(snapshot save), "$top/etcd"))[2], qr/^Error.*corrupt/m, 'etcdctl')
-	  if $table eq 'keys';    # it tries many times
+
+	# etcdctl repeats the request, so that it would reach another member.
+	my $said = '';
+	my $run = IPC::Run::start([ @etcdctl, qw(snapshot save), "$top/etcd" ], '>', \$said, '2>&1');
+	$run->pump while $run->pumpable && $said !~ /corrupt/;
+	$run->kill_kill;
+	like($said, qr/Unavailable.*corrupt member/, 'etcdctl');
+	ok(!-e "$top/etcd", 'saves no file');
 	like(sql('a', 'SELECT count(*) > 0 FROM store.export()'), qr/^ERROR.*corrupt member "a"/,
 		'an export fails');
 	$repair->();
@@ -111,9 +119,8 @@ $repair->();
 sql($_, 'SELECT store.keep_identity()') for @names;
 catch_up(@names);
 
-replace_file('store.retained_events_all', "\0" x 8192);
-catch_up(@names);
 $release = hold_checks('a');
+lose('a', 'store.retained_events_all', 'true');
 is(sql($_, $VERIFY), "a|$GAP\nb|t|\nc|t|", "verify on $_ finds lost retained history") for qw(a b);
 refuses($backup, save('a', '--history'), 1, qr/corrupt member "a"/, 'a backup of that history');
 succeeds([ map { s/backup$/state/r } @{ save('a') } ], 'the state alone can be saved');
