@@ -10,6 +10,19 @@ from storectl.database import Session, describe
 from storectl.errors import CommandError, Exit
 from storectl.output import progress, wait_for
 
+# Emptying the tables flushes many files, which can outlast the default of 5 s on a busy disk.
+BE_PATIENT = """
+    SELECT set_config(name, greatest(setting::int, 60000)::text, false)
+    FROM pg_settings WHERE name = 'store.request_timeout'
+"""
+
+
+def join(target: Session, activity: str, conninfo: str, *, discard: bool) -> None:
+    query = "SELECT store.rejoin(%s)" if discard else "SELECT store.join(%s)"
+    target.rows(BE_PATIENT)
+    target.run_long(activity, query, conninfo)
+    target.rows("RESET store.request_timeout")
+
 
 def not_a_voter(source: Session, target: Session) -> str | None:
     """Both sides must agree, because a removed member may not know that it was removed."""
@@ -72,8 +85,7 @@ def admit(source: Session, target: Session, timeout: float, *, discard: bool) ->
         # The node takes its address from its own entry.
         if name in member_list.parse(entries):
             member_list.declare(target, entries)
-        query = "SELECT store.rejoin(%s)" if discard else "SELECT store.join(%s)"
-        target.run_long(f'"{name}" is joining the cluster', query, conninfo)
+        join(target, f'"{name}" is joining the cluster', conninfo, discard=discard)
     wait_for(lambda: not_a_voter(source, target), timeout)
     member_list.declare(target, entries)
     operations.write(target, recovery=None)

@@ -19,7 +19,7 @@ import psycopg2
 from psycopg2.extensions import make_dsn
 
 from storectl import integrity
-from storectl.cluster import member_list, operations
+from storectl.cluster import member_list, operations, rebuilding
 from storectl.cluster.member_state import Phase, settled_state_of, state_of
 from storectl.cluster.operations import RefoundingRecord
 from storectl.cluster.survey import Survey
@@ -214,7 +214,7 @@ class Refounding:
             hint = f'To discard its data, run "storectl member replace {name}". Then repeat this.'
             raise CommandError(f'the server of member "{name}" now holds another store', hint)
         conninfo = next(m["conninfo"] for m in self.founder.members() if m["is_self"])
-        other.run_long(f'rebuilding member "{name}"', "SELECT store.rejoin(%s)", conninfo)
+        rebuilding.join(other, f'rebuilding member "{name}"', conninfo, discard=True)
 
     def not_voting(self, name: str, other: Session) -> str | None:
         # Joining truncates the store's tables under our statements.
