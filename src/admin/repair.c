@@ -150,6 +150,7 @@ close_cases(DamageLog *log)
 {
 	DamageCase *open;
 
+	status_clear_problem(PROBLEM_REPAIR);
 	if (damage_log_is_repairing())
 		ereport(LOG, (errmsg("this node was repaired, and serves again")));
 	for (int age = 0; (open = damage_log_case(log, age)) && open->resolved_at == 0; age++)

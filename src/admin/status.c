@@ -120,6 +120,18 @@ standing_problem(void)
 	}
 }
 
+static Problem *
+repair_problem(const StatusReading *reading)
+{
+	if (!pg_atomic_read_u32(&progress->may_need_repair))
+		return standing_published() == STANDING_JOINED || !damage_log_is_repairing() ? NULL :
+			problem_make(HEALTH_REPAIRING, "this node is being repaired from the other members");
+	if (reading->problems[PROBLEM_REPAIR] != NIL)
+		return linitial(reading->problems[PROBLEM_REPAIR]);
+	return store_auto_repair ? problem_make(HEALTH_REPAIR_WAITING, "its repair is being prepared") :
+		NULL;
+}
+
 /* Return the problems there are, the most basic first: none of them may hide another. */
 List *
 api_problems(const StatusReading *reading)
@@ -133,11 +145,7 @@ api_problems(const StatusReading *reading)
 
 	if (damage_is_reported(DAMAGE_DATA) && !problem_list_include(problems, HEALTH_DATA_DAMAGED))
 		problems = list_concat(problems, published[PROBLEM_DAMAGE]);
-	if (pg_atomic_read_u32(&progress->may_need_repair))
-		problems = list_concat(problems, published[PROBLEM_REPAIR]);
-	else if (standing_published() != STANDING_JOINED && damage_log_is_repairing())
-		problem_list_add_message(&problems, HEALTH_REPAIRING,
-								 "this node is being repaired from the other members");
+	problem_list_add(&problems, repair_problem(reading));
 	if (standing_joins_by_itself())
 		problems = list_concat(problems, published[WORKER_CLUSTER]);
 	else

@@ -275,6 +275,7 @@ typedef struct Verdict
 	const char *name;
 	PeerSession *session;		/* while it computes */
 	bool		answered;
+	bool		is_corrupt;		/* which is why it has not answered */
 	TableDigests digests;
 	const char *finding;		/* the first of its integrity check, or NULL */
 	StringInfoData problem;		/* empty: none */
@@ -308,6 +309,8 @@ catch_problem(Verdict *verdict, MemoryContext caller)
 
 	if (error->sqlerrcode == ERRCODE_QUERY_CANCELED || ProcDiePending)
 		ReThrowError(error);
+	verdict->is_corrupt = error->sqlerrcode == ERRCODE_DATA_CORRUPTED ||
+		error->sqlerrcode == ERRCODE_INDEX_CORRUPTED;
 	add_problem(verdict, psprintf("%s%s%s", error->message, error->detail ? ": " : "",
 								  error->detail ? error->detail : ""));
 	FreeErrorData(error);
@@ -410,6 +413,9 @@ compute_own(Verdict *verdict, const Verification *verification)
 	{
 		catch_problem(verdict, caller);
 		RollbackAndReleaseCurrentSubTransaction();
+		if (verdict->is_corrupt)
+			damage_suspect();
+		verdict->is_corrupt |= damage_is_reported(DAMAGE_DATA);
 	}
 	PG_END_TRY();
 	MemoryContextSwitchTo(caller);
@@ -580,7 +586,8 @@ put_verdict(FunctionCallInfo fcinfo, const Verification *verification, const Ver
 									(unsigned long long) digest_bytes(0, parts, sizeof(parts))));
 	else
 		row_put_text(&row, "");
-	row_put(&row, BoolGetDatum(verdict->problem.len == 0), !verdict->answered);
+	row_put(&row, BoolGetDatum(verdict->problem.len == 0),
+			!verdict->answered && !verdict->is_corrupt);
 	row_put_text(&row, verdict->problem.data);
 	row_store(fcinfo, &row);
 }

@@ -385,7 +385,8 @@ publish_damage(void)
 	ProblemCode code = detached.reason.code;
 
 	/* A stale page can have these effects. */
-	bool		is_symptom = code == HEALTH_STATE_DIVERGED || (code == HEALTH_FENCED && !is_unjoined());
+	bool		is_symptom = code == HEALTH_STATE_DIVERGED ||
+		(code == HEALTH_FENCED && !is_unjoined());
 
 	if (former->damage != NULL)
 		damage_report(DAMAGE_LOG, former->damage);

@@ -130,7 +130,12 @@ standing_reset(const Membership *former, const RequestId *request)
 	LockDatabaseObject(ExtensionRelationId, get_extension_oid("store", false), 0,
 					   AccessExclusiveLock);
 	foreach(cell, shape_tables())
-		table_truncate(lfirst(cell));
+	{
+		/* Each new index is flushed to disk. */
+		table_truncate_only(lfirst(cell));
+		if (request != NULL)
+			request_note_progress(request);
+	}
 	state_machine_forget_applied();
 	incarnation_forget();
 

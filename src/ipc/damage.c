@@ -67,7 +67,8 @@ damage_note_error(const ErrorData *error)
 		return;
 
 	/* In a session, these two are everyday mistakes. */
-	if (worker_is_me() || (sqlstate != ERRCODE_INTERNAL_ERROR && sqlstate != ERRCODE_UNDEFINED_FILE))
+	if (worker_is_me() ||
+		(sqlstate != ERRCODE_INTERNAL_ERROR && sqlstate != ERRCODE_UNDEFINED_FILE))
 		damage_suspect();
 }
 

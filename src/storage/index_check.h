@@ -21,9 +21,9 @@
 extern void index_check(Relation index, uint32 seed);
 
 /*
- * GIN does not test for pages of zeros.  It can loop on one forever, ignoring interrupts.  The first
- * function checks the pages at which every insertion and scan begins, and is cheap enough to call
- * before them.  The second checks all pages.  Both ignore other types of index.
+ * GIN does not test for pages of zeros.  It can loop on one forever, ignoring interrupts.  The
+ * first function checks the pages at which every insertion and scan begins, and is cheap enough to
+ * call before them.  The second checks all pages.  Both ignore other types of index.
  */
 extern void index_check_gin_start(Relation index);
 extern void index_check_gin_links(Relation index);

@@ -252,14 +252,26 @@ table_check_writable(Oid table)
 	table_writer_close(writer);
 }
 
-void
-table_truncate(const char *name)
+static void
+truncate_table(const char *only, const char *name)
 {
 	table_writer_close(table_writer_open(table_oid(name), RowExclusiveLock));
 	SPI_connect();
-	if (SPI_execute(psprintf("TRUNCATE " STORE_SCHEMA ".%s", name), false, 0) != SPI_OK_UTILITY)
+	if (SPI_execute(psprintf("TRUNCATE %s" STORE_SCHEMA ".%s", only, name), false, 0) < 0)
 		elog(ERROR, "could not empty table \"%s\"", name);
 	SPI_finish();
+}
+
+void
+table_truncate(const char *name)
+{
+	truncate_table("", name);
+}
+
+void
+table_truncate_only(const char *name)
+{
+	truncate_table("ONLY ", name);
 }
 
 int64

@@ -67,6 +67,7 @@ extern void table_check_writable(Oid table);
  * indexes anew, so those of users that cannot be built go out of service first.
  */
 extern void table_truncate(const char *name);
+extern void table_truncate_only(const char *name);	/* without those that inherit */
 
 /* Return the first number (bigint) that a query finds; 0 if that is null, or nothing. */
 extern int64 table_query_number(const char *query);

@@ -85,6 +85,7 @@ sub stays_stopped
 	  ->('a local read');
 	is((StoreCluster::sqlstate($node, "SELECT store.$_()"))[0], 'XX001', "$_ is refused")
 	  for qw(keep_identity restore_as_new_cluster);
+	is(sql($node, 'SELECT agrees FROM store.verify()'), 'f', 'verify calls it corrupt');
 	is(sql($node, 'SELECT count(*) FROM store.resources'), 120, 'nothing was discarded');
 	is(sql($node, 'SELECT cases, repairs FROM store.integrity'), '1|0', 'there is one case');
 	return;
