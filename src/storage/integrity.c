@@ -309,6 +309,10 @@ integrity_check(IntegrityCheck *check)
 	List	   *findings = NIL;
 	bool		has_stepped = true;
 
+	/* A busy member would truncate the position of that snapshot before the last steps. */
+	for (int i = 0; i < lengthof(marks_tables) && check->snapshot != NULL; i++)
+		LockRelationOid(table_oid(marks_tables[i]), AccessShareLock);
+
 	check->position = (CheckPosition) {0};
 	check->damaged_parts = 0;
 	while (has_stepped)
