@@ -42,8 +42,11 @@ RAFT_CFLAGS = -std=c11 $(RAFT_WARNINGS) -O2 -g -fPIC -fvisibility=hidden \
 	-fno-omit-frame-pointer $(COPT)
 
 # sql_tests/sql has the scripts, expected/ what they should print.  They run in
-# the database "postgres" of a private server that preloads store.
-REGRESS = setup $(filter-out setup,$(sort $(notdir $(basename $(wildcard sql_tests/sql/*.sql)))))
+# the database "postgres" of a private server that preloads store.  "verify" reads all tables some
+# 30 times, so it runs while they are small.
+REGRESS_FIRST = setup verify
+REGRESS = $(REGRESS_FIRST) \
+	$(filter-out $(REGRESS_FIRST),$(sort $(notdir $(basename $(wildcard sql_tests/sql/*.sql)))))
 REGRESS_OPTS = --inputdir=sql_tests --use-existing
 ISOLATION = $(sort $(notdir $(basename $(wildcard sql_tests/specs/*.spec))))
 ISOLATION_OPTS = --inputdir=sql_tests --outputdir=. --use-existing

@@ -8,6 +8,7 @@ use warnings;
 use Carp;
 use File::Basename;
 use Installation;
+use List::Util qw(uniq);
 use PostgreSQL::Test::Utils;
 use Releases;
 use StoreCluster;
@@ -112,8 +113,8 @@ sub run_sql_tests
 	my $sources = Releases::sources($release);
 	my $work = "$PostgreSQL::Test::Utils::tmp_check/released_${release}_$objects";
 	my %files = $objects eq 'old' ? ('store.control' => slurp_file("$sources/store.control")) : ();
-	my @tests = ('setup',
-		grep { $_ ne 'setup' } map { basename($_, '.sql') } glob "$sources/sql_tests/sql/*.sql");
+	my @names = map { basename($_, '.sql') } glob "$sources/sql_tests/sql/*.sql";
+	my @tests = uniq((grep { /^(?:setup|verify)$/ } @names), @names);    # as in the Makefile
 	my $node = StoreCluster->server("regress_${release}_$objects",
 		install_path => Installation::make(files => \%files),
 		conf => "cluster_name = 'node1'\nautovacuum = off\nwal_level = replica\n");
