@@ -128,8 +128,8 @@ store_export(PG_FUNCTION_ARGS)
 	check_sees_all("keys", snapshot);
 	integrity_require(PART_STATE, snapshot, "export the data of", "Export from another member.");
 	owner_enter(&scope);
-	api_return_query(fcinfo, all_resources, &none, snapshot);
-	api_return_query(fcinfo, all_keys, &none, snapshot);
+	api_return_query(fcinfo, all_resources, &none, snapshot, false);
+	api_return_query(fcinfo, all_keys, &none, snapshot, false);
 	owner_leave(&scope);
 	UnregisterSnapshot(snapshot);
 	return (Datum) 0;

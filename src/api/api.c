@@ -26,6 +26,7 @@
 #include "ipc/request.h"
 #include "common/stats.h"
 #include "ipc/node_status.h"
+#include "storage/checked_scan.h"
 #include "storage/history_jump.h"
 #include "storage/latch.h"
 #include "storage/lock.h"
@@ -488,7 +489,7 @@ api_close_queries(int level)
 
 void
 api_return_query(FunctionCallInfo fcinfo, const char *query, const SqlArguments *arguments,
-				 Snapshot snapshot)
+				 Snapshot snapshot, bool by_index)
 {
 	ReturnSetInfo *result = (ReturnSetInfo *) fcinfo->resultinfo;
 	SPIExecuteOptions options = {
@@ -498,6 +499,8 @@ api_return_query(FunctionCallInfo fcinfo, const char *query, const SqlArguments 
 	};
 	int			level = api_open_queries();
 
+	if (by_index)
+		checked_scan_avoid_seqscan();
 	for (int i = 0; i < arguments->n; i++)
 		options.params->params[i] = (ParamExternData)
 	{

@@ -97,10 +97,10 @@ extern void api_close_queries(int level);
 /*
  * Return the rows of a query from a function that returns a set, and was begun with
  * InitMaterializedSRF().  The query reads the tables with the rights of the caller, as the
- * snapshot has them.
+ * snapshot has them.  A query "by_index" notices holes in them (checked_scan.h).
  */
 extern void api_return_query(FunctionCallInfo fcinfo, const char *query,
-							 const SqlArguments *arguments, Snapshot snapshot);
+							 const SqlArguments *arguments, Snapshot snapshot, bool by_index);
 
 /* Raise an ERROR if an argument is null, or a number is negative; returns the number. */
 extern void api_check_argument(FunctionCallInfo fcinfo, int argno, const char *name);

@@ -38,6 +38,7 @@
 #include "resource/hash.h"
 #include "resource/jsonb_object.h"
 #include "resource/resource.h"
+#include "storage/checked_scan.h"
 #include "storage/history_jump.h"
 #include "storage/log_store.h"
 #include "utils/builtins.h"
@@ -621,6 +622,10 @@ store_list_page(PG_FUNCTION_ARGS)
 	index = request.is_past ? (uint64) request.pinned : position.index;
 
 	level = api_open_queries();
+
+	/* The parent of the history's segments has no index, and the penalty would upset the plan. */
+	if (!request.is_past)
+		checked_scan_avoid_seqscan();
 	query_items(&request, snapshot);
 	rows = SPI_tuptable;
 	n_items = SPI_processed;

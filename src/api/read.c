@@ -240,7 +240,7 @@ return_list(FunctionCallInfo fcinfo, const ResourceKey *key, const Selector *sel
 						 sql_add_text(args, origin));
 	selector_append_condition(selector, &text, args);
 	appendStringInfoString(&text, " ORDER BY " SQL_NAME_ORDER);
-	api_return_query(fcinfo, text.data, args, GetLatestSnapshot());
+	api_return_query(fcinfo, text.data, args, GetLatestSnapshot(), true);
 }
 
 Datum

@@ -24,6 +24,7 @@
 #include "executor/executor.h"
 #include "fmgr.h"
 #include "nodes/pg_list.h"
+#include "nodes/tidbitmap.h"
 #include "storage/lock.h"
 #include "storage/proc.h"
 
@@ -92,6 +93,27 @@ typedef bool TU_UpdateIndexes;
 #define index_beginscan(heap, index, snapshot, instrument, nkeys, norderbys) \
 	index_beginscan(heap, index, snapshot, nkeys, norderbys)
 #endif
+
+/* Since 18, the iterator of a bitmap has another name, and fills in the caller's result. */
+#if PG_VERSION_NUM < 180000
+#define TBMPrivateIterator			TBMIterator
+#define tbm_begin_private_iterate	tbm_begin_iterate
+#define tbm_end_private_iterate		tbm_end_iterate
+#endif
+
+static inline BlockNumber
+tbm_next_block(TBMPrivateIterator *iterator)
+{
+#if PG_VERSION_NUM < 180000
+	const TBMIterateResult *page = tbm_iterate(iterator);
+
+	return page != NULL ? page->blockno : InvalidBlockNumber;
+#else
+	TBMIterateResult page;
+
+	return tbm_private_iterate(iterator, &page) ? page.blockno : InvalidBlockNumber;
+#endif
+}
 
 /* Since 17, one can ask for a stronger lock, too. */
 #if PG_VERSION_NUM < 170000

@@ -20,8 +20,10 @@
 #include "catalog/namespace.h"
 #include "catalog/pg_am.h"
 #include "common/compat.h"
+#include "executor/executor.h"
 #include "ipc/check_status.h"
 #include "ipc/damage.h"
+#include "miscadmin.h"
 #include "nodes/nodeFuncs.h"
 #include "optimizer/plancat.h"
 #include "storage/bufmgr.h"
@@ -41,6 +43,8 @@ static amgettuple_function btree_get_tuple = NULL;
 static List *attached_tables = NIL;
 static uint64 n_invalidations = 0;
 
+static ExecProcNodeMtd bitmap_heap_scan = NULL;
+
 static ExecutorStart_hook_type prev_ExecutorStart = NULL;
 static get_relation_info_hook_type prev_get_relation_info = NULL;
 
@@ -51,20 +55,27 @@ is_toast(IndexScanDesc scan)
 }
 
 pg_noreturn static void
+report_table(Relation table, const char *evidence)
+{
+	/* The check knows which table a TOAST value belongs to. */
+	if (table->rd_rel->relkind == RELKIND_TOASTVALUE)
+		damage_suspect();
+	else if (shape_part(RelationGetRelationName(table)) == PART_LOG)
+		damage_report(DAMAGE_LOG, evidence);
+	else
+		damage_report(DAMAGE_DATA, evidence);
+	damage_raise(evidence);
+}
+
+pg_noreturn static void
 report_hole(IndexScanDesc scan, const char *target)
 {
-	const char *table = RelationGetRelationName(scan->heapRelation);
-	char	   *evidence = psprintf("index \"%s\" leads to %s in block %u of table \"%s.%s\"",
-									RelationGetRelationName(scan->indexRelation), target,
-									ItemPointerGetBlockNumber(&scan->xs_heaptid),
-									is_toast(scan) ? "pg_toast" : STORE_SCHEMA, table);
-
-	/* The check knows which table a TOAST value belongs to. */
-	if (is_toast(scan))
-		damage_suspect();
-	else
-		damage_report(shape_part(table) == PART_LOG ? DAMAGE_LOG : DAMAGE_DATA, evidence);
-	damage_raise(evidence);
+	report_table(scan->heapRelation,
+				 psprintf("index \"%s\" leads to %s in block %u of table \"%s.%s\"",
+						  RelationGetRelationName(scan->indexRelation), target,
+						  ItemPointerGetBlockNumber(&scan->xs_heaptid),
+						  is_toast(scan) ? "pg_toast" : STORE_SCHEMA,
+						  RelationGetRelationName(scan->heapRelation)));
 }
 
 /* Tell whether an item of a heap page is one that an index entry can lead to. */
@@ -269,10 +280,16 @@ checked_scan_fetch(IndexScanDesc scan, TupleTableSlot *slot)
  */
 
 void
-checked_scan_prefer(void)
+checked_scan_avoid_seqscan(void)
 {
 	(void) set_config_option("enable_seqscan", "off", PGC_USERSET, PGC_S_SESSION,
 							 GUC_ACTION_SAVE, true, 0, false);
+}
+
+void
+checked_scan_prefer(void)
+{
+	checked_scan_avoid_seqscan();
 	(void) set_config_option("enable_bitmapscan", "off", PGC_USERSET, PGC_S_SESSION,
 							 GUC_ACTION_SAVE, true, 0, false);
 }
@@ -298,6 +315,51 @@ attach_if_own(Relation index)
 		attach(index);
 }
 
+/* A bitmap scan skips a zeroed page without a trace, so visit its pages again when it ends. */
+static void
+check_bitmap(BitmapHeapScanState *scan)
+{
+	Relation	table = scan->ss.ss_currentRelation;
+	TBMPrivateIterator *pages = tbm_begin_private_iterate(scan->tbm);
+	BlockNumber block;
+
+	while (BlockNumberIsValid(block = tbm_next_block(pages)))
+	{
+		Buffer		buffer = ReadBuffer(table, block);
+		bool		is_zeroed;
+
+		LockBuffer(buffer, BUFFER_LOCK_SHARE);
+		is_zeroed = PageIsNew(BufferGetPage(buffer));
+		UnlockReleaseBuffer(buffer);
+		if (is_zeroed)
+			report_table(table, psprintf("an index leads to a zeroed page in block %u of table \"%s.%s\"",
+										 block, STORE_SCHEMA, RelationGetRelationName(table)));
+		CHECK_FOR_INTERRUPTS();
+	}
+	tbm_end_private_iterate(pages);
+}
+
+/* The bitmap of a parallel scan is shared, and cannot be read a second time. */
+static TupleTableSlot *
+checked_bitmap_heap_scan(PlanState *node)
+{
+	BitmapHeapScanState *scan = castNode(BitmapHeapScanState, node);
+	TupleTableSlot *slot = bitmap_heap_scan(node);
+
+	if (TupIsNull(slot) && scan->tbm != NULL && scan->pstate == NULL &&
+		scan->ss.ss_currentRelation->rd_rel->relam == HEAP_TABLE_AM_OID)
+		check_bitmap(scan);
+	return slot;
+}
+
+static bool
+has_foreign_index(PlanState *node, void *context)
+{
+	if (IsA(node, BitmapIndexScanState))
+		return !is_own(((BitmapIndexScanState *) node)->biss_RelationDesc);
+	return planstate_tree_walker(node, has_foreign_index, context);
+}
+
 static bool
 attach_to_plan(PlanState *node, void *context)
 {
@@ -311,6 +373,12 @@ attach_to_plan(PlanState *node, void *context)
 	else if (IsA(node, BitmapIndexScanState) &&
 			 is_own(((BitmapIndexScanState *) node)->biss_RelationDesc))
 		index_check_gin_start(((BitmapIndexScanState *) node)->biss_RelationDesc);
+	else if (IsA(node, BitmapHeapScanState) && node->ExecProcNodeReal != checked_bitmap_heap_scan &&
+			 !has_foreign_index(outerPlanState(node), NULL))
+	{
+		bitmap_heap_scan = node->ExecProcNodeReal;
+		ExecSetExecProcNode(node, checked_bitmap_heap_scan);
+	}
 	return planstate_tree_walker(node, attach_to_plan, context);
 }
 

@@ -10,8 +10,8 @@
  *
  * All B-tree scans of the store's tables, including the executor's and the planner's, check
  * an entry before they mark it dead.  That costs nothing for live rows.  The store's own scans
- * also compare each row with its index entry.  A hole is reported (ipc/damage.h), and fails
- * the request.
+ * also compare each row with its index entry, and a bitmap scan checks its pages when it ends.
+ * A hole is reported (ipc/damage.h), and fails the request.
  *
  * Copyright (c) 2026, store contributors
  *
@@ -34,7 +34,10 @@ extern bool checked_scan_fetch(IndexScanDesc scan, TupleTableSlot *slot);
 /* Check the scans that fetch this table's TOAST values, until the next invalidation. */
 extern void checked_scan_attach_toast(Relation table);
 
-/* Have queries use index scans wherever they can, until the GUC nest level ends. */
+/* Have queries use indexes wherever they can, until the GUC nest level ends. */
+extern void checked_scan_avoid_seqscan(void);
+
+/* Do so without bitmap scans, which cannot find a hole before they end. */
 extern void checked_scan_prefer(void);
 
 extern void checked_scan_init(void);

@@ -105,6 +105,14 @@ check_read('store.get()', 'store.resources', $object,
 	sql_fails(q{SELECT store.get('ConfigMap', 'cm-60', 'default')}));
 check_read('store.list()', 'store.resources', $object,
 	sql_fails(q{SELECT store.list('ConfigMap')}));
+
+# Row security and selectors leave the plan to PostgreSQL, which would scan so small a table.
+sql($node, q{CREATE ROLE reader; SELECT store.grant_read('reader', namespace => 'default')});
+check_read("a reader's $_", 'store.resources', $object, sql_fails("SET ROLE reader; SELECT $_"))
+  for q{store.list('ConfigMap')}, q{store.list_page('ConfigMap', label_selector => 'v=two')};
+check_read('a bitmap scan', 'store.resources', $object,
+	sql_fails(q{SET enable_seqscan = off; SET enable_indexscan = off;}
+		  . q{ SELECT name FROM store.resources WHERE labels @> '{"v": "two"}'}));
 check_read('store.watch()', 'store.events_0', $object,
 	sql_fails(q{SELECT store.watch(1, timeout => '0')}));
 
