@@ -9,6 +9,7 @@
  */
 #include "postgres.h"
 
+#include "common/subtransaction.h"
 #include "storage/history_check.h"
 #include "storage/state_copy.h"
 
@@ -138,11 +139,31 @@ state_copy_tables(void)
 	return tables;
 }
 
+static void
+measure_tables(void *n_bytes)
+{
+	List	   *tables = state_copy_tables();
+
+	for (int i = 0; i < list_length(tables); i++)
+		*(Size *) n_bytes += segment_size(list_nth_oid(tables, i));
+}
+
+/* Their rows are of no use, so emptying these tables also repairs them. */
+static bool
+needs_clearing(void)
+{
+	Size		n_bytes = 0;
+	ErrorData  *error = subtransaction_inspect(measure_tables, &n_bytes);
+
+	if (error != NULL && !error_may_be_damage(error->sqlerrcode))
+		ReThrowError(error);
+	return error != NULL || n_bytes > 0;
+}
+
 bool
 state_copy_discard(void)
 {
 	List	   *tables = state_copy_tables();
-	Size		n_bytes = 0;
 	CopyReceived received;
 	ListCell   *cell;
 
@@ -150,12 +171,11 @@ state_copy_discard(void)
 	{
 		if (!segment_lock(&(Segment) {.table = lfirst_oid(cell)}))
 			return false;
-		n_bytes += segment_size(lfirst_oid(cell));
 	}
 
 	/* The copy worker announces itself before it touches the tables. */
 	copy_received(&received);
-	if (received.phase == COPY_IDLE && n_bytes > 0)
+	if (received.phase == COPY_IDLE && needs_clearing())
 		state_copy_clear();
 	return received.phase == COPY_IDLE;
 }
