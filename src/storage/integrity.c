@@ -68,7 +68,10 @@ require(bool condition, const char *problem)
  * ------------------------------------------------------------------------
  */
 
-/* Return the table, the store's own indexes of it, and the same of its TOAST table. */
+/*
+ * Return the table, the store's own indexes of it, and the same of its TOAST table.  The primary
+ * key comes first, because the rows are read through it.
+ */
 static List *
 relations_of(Relation table)
 {
@@ -81,8 +84,11 @@ relations_of(Relation table)
 		Oid			index = list_nth_oid(indexes, i);
 		const char *name = get_rel_name(index);
 
-		if (name != NULL && get_index_isvalid(index) &&
-			(is_toast || shape_has_index(RelationGetRelationName(table), name)))
+		if (name == NULL || !get_index_isvalid(index))
+			continue;
+		if (index == table_primary_key(table))
+			relations = lcons_oid(index, relations);
+		else if (is_toast || shape_has_index(RelationGetRelationName(table), name))
 			relations = lappend_oid(relations, index);
 	}
 	if (OidIsValid(table->rd_rel->reltoastrelid))
@@ -289,7 +295,7 @@ integrity_step(IntegrityCheck *check, Finding **finding)
 
 	check->damaged_parts |= step.part;
 	*finding = palloc(sizeof(Finding));
-	**finding = (Finding) {step.part, NULL, error->message, step.reads_pages};
+	**finding = (Finding) {step.part, NULL, error->message, step.reads_pages, step.table};
 	if (step.table != NULL)
 	{
 		(*finding)->relation = NameStr(step.relation)[0] != '\0' ?
@@ -328,7 +334,8 @@ integrity_check(IntegrityCheck *check)
 
 			*copy = (Finding) {
 				finding->part, finding->relation ? pstrdup(finding->relation) : NULL,
-				pstrdup(finding->message), finding->is_in_page
+				pstrdup(finding->message), finding->is_in_page,
+				finding->table ? pstrdup(finding->table) : NULL
 			};
 			findings = lappend(findings, copy);
 			damage_suspect();

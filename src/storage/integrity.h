@@ -33,6 +33,7 @@ typedef struct Finding
 	const char *relation;		/* NULL: the part as a whole */
 	const char *message;
 	bool		is_in_page;		/* a page or a file cannot be read at all */
+	const char *table;			/* that the relation is or belongs to, or NULL */
 } Finding;
 
 typedef struct IntegrityCheck

@@ -38,6 +38,12 @@ MAY_CHECK = """
 """
 # A repair and the installation of a Raft snapshot both give this table a new file.
 GENERATION = "SELECT pg_relation_filenode('store.resources')"
+# Null unless every finding is about an index.
+DAMAGED_INDEXES = """
+    SELECT CASE WHEN bool_and(c.oid IS NOT NULL) THEN array_agg('store.' || relation) END
+    FROM store.check_integrity() LEFT JOIN pg_class AS c ON relname = relation
+        AND relnamespace = 'store'::regnamespace AND relkind = 'i' AND part <> 'log'
+"""
 HINT = 'Repeat the command on another member. "storectl status" shows which are sound.'
 
 
@@ -52,6 +58,11 @@ def find_damage(session: Session, parts: Sequence[str]) -> str | None:
         "SELECT problem FROM store.check_integrity(%s)", list(parts)
     )
     return problem
+
+
+def find_damaged_indexes(session: Session) -> list[str]:
+    """Return the indexes whose rebuilding would make a member sound, if nothing else is damaged."""
+    return session.value(DAMAGED_INDEXES) or []
 
 
 def name_of(session: Session) -> str:

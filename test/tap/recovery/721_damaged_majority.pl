@@ -3,9 +3,10 @@
 use strict;
 use warnings;
 
+use Damage qw(zero_page);
 use InitCluster qw(deploy crash sql await catch_up);
 use StoreCluster;
-use Storectl qw(succeeds fails);
+use Storectl qw(storectl succeeds fails);
 use StorectlAdvice qw(await_code await_health);
 use StorectlDamage qw(lose hold_checks);
 use StorectlGuards qw(refuses);
@@ -48,6 +49,18 @@ is(sql($_, $NAMES), 'x y', "$_ has all objects") for @names;
 
 succeeds([ qw(member remove --yes), $_ ], "remove $_") for qw(a b);
 crash(qw(a b));
+
+# A lone member loses nothing with an index.
+my $index = sql('c', q{SELECT current_setting('data_directory') || '/'
+	|| pg_relation_filepath('store.resources_key')});
+sql('c', 'CHECKPOINT');
+zero_page($index, 1);
+my (undef, undef, $advice) = storectl(qw(recover --yes));
+like($advice, qr/Only indexes of "c"/, 'recover recognizes a bad index');
+sql('c', $_) for $advice =~ /((?:REINDEX|SELECT) \s .*;)/gx;
+await_health();
+is(sql('c', $NAMES), 'x y', 'the advice for an index keeps everything');
+
 damage('c');
 fails([qw(recover --yes)], 1, qr/Restore a backup, or/, 'a lone member is not salvaged unasked');
 ($recover) = await_code('data_damaged');

@@ -46,6 +46,7 @@ class Replica:
     serves: bool = False
     data: writes.Writes = field(default_factory=writes.Writes)
     corruption: str | None = None  # why its tables do not hold the writes that it has applied
+    bad_indexes: list[str] = field(default_factory=list)  # if they are all of the corruption
 
     @property
     def cluster_id(self) -> str | None:
@@ -162,6 +163,7 @@ def find_corruption(node: Replica, timeout: float) -> str | None:
         try:
             if node.state.has_codes:
                 problem = integrity.find_damage(node.session, integrity.STATE_AND_HISTORY)
+                node.bad_indexes = integrity.find_damaged_indexes(node.session) if problem else []
             elif not old_releases.tables_are_intact(node.session, node.state.phase):
                 problem = "its tables do not match its applied log entries"
         except psycopg2.Error as error:

@@ -74,6 +74,15 @@ def is_accepted(source: Replica, node: Replica) -> bool:
     )
 
 
+def describe_mending(node: Replica) -> str:
+    lines = [
+        f'Only indexes of "{node.name}" are corrupt. To lose nothing, run there, one by one:',
+        *(f"  REINDEX INDEX {name};" for name in node.bad_indexes),
+        "  SELECT store.keep_identity();",
+    ]
+    return "\n".join(lines)
+
+
 def choose(found: Inventory, candidates: list[Replica]) -> Replica:
     """Pick a source only if no judgment is needed."""
     refuse_unfinished(found)
@@ -114,7 +123,9 @@ def choose(found: Inventory, candidates: list[Replica]) -> Replica:
     if len({node.cluster_id for node in candidates}) > 1:
         raise CommandError("the members belong to separate clusters", hint)
     sound = [node for node in candidates if not node.corruption]
-    if not sound:
+    if mendable := [node for node in candidates if node.bad_indexes]:
+        hint = "\n".join(map(describe_mending, mendable))
+    elif not sound:
         hint = "Restore a backup, or name the member whose remains you want to keep with --from."
     elif len(sound) < len(candidates):
         best = max(sound, key=rank).name
