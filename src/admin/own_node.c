@@ -19,6 +19,7 @@
 #include "common/compat.h"
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
+#include "storage/bufmgr.h"
 #include "storage/latch.h"
 #include "storage/lock.h"
 #include "utils/wait_event.h"
@@ -113,6 +114,7 @@ recover_decide(RecoverVerb verb, const pg_uuid_t *cluster_id)
 
 	memset(&request, 0, sizeof(request));
 	request.verb = verb;
+	request.discards_unreadable = zero_damaged_pages;
 	if (cluster_id != NULL)
 		request.cluster_id = *cluster_id;
 	request_begin(&id);

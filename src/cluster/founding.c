@@ -21,6 +21,7 @@
 #include "storage/cluster_data.h"
 #include "storage/history_jump.h"
 #include "storage/integrity.h"
+#include "storage/salvage.h"
 #include "storage/state_machine.h"
 #include "storage/state_copy.h"
 #include "ipc/request.h"
@@ -51,6 +52,7 @@ static struct
 	uint64		applied;		/* when it was last seen to move */
 	uint64		moved_ms;
 	char		snapshot[MAXPGPATH];	/* file to load, or empty */
+	bool		discards_unreadable;
 	KeptHistory kept;
 	bool		is_lossy;		/* the state or the history was corrupt */
 	const char *limitation;		/* of keeping it with the installed SQL objects, or NULL */
@@ -144,8 +146,45 @@ check_tables(void *findings)
 static void
 reindex(void *table)
 {
+	if (founding.discards_unreadable)
+		salvage_skip_invalid_pages();
 	table_reindex(table_oid(table));
 	note_progress(NULL);
+}
+
+static void
+rewrite(void *table)
+{
+	salvage_table(table);
+	note_progress(NULL);
+}
+
+/* Tell whether a finding is about a table that the new cluster takes over as it is. */
+static bool
+is_in_kept_table(const Finding *finding)
+{
+	const char *table = finding->table;
+
+	return finding->part == PART_STATE && table != NULL &&
+		strcmp(table, marks_tables[0]) != 0 && strcmp(table, marks_tables[1]) != 0;
+}
+
+/* Return what keeps such a table from being read, or NULL. */
+static const char *
+find_unreadable(const List *findings)
+{
+	foreach_ptr(Finding, finding, findings)
+	{
+		const char *problem = finding->message;
+
+		if (!is_in_kept_table(finding))
+			continue;
+		if (founding.discards_unreadable)
+			problem = worker_try("keeping the readable rows", rewrite, pstrdup(finding->table));
+		if (problem != NULL)
+			return problem;
+	}
+	return NULL;
 }
 
 /*
@@ -353,6 +392,15 @@ add_corruption(char *loss)
 }
 
 static void
+refuse_unreadable(const char *problem)
+{
+	request_refuse(&founding.request, ERRCODE_DATA_CORRUPTED,
+				   "could not read the resources on this node", problem,
+				   founding.discards_unreadable ? "Restore a backup." :
+				   "Restore a backup. To give up the unreadable rows instead, copy the data directory, run SET zero_damaged_pages = on, and call store.force_new_cluster().");
+}
+
+static void
 found_cluster(const FormerMember *former, uint64 applied)
 {
 	RaftState  *next = palloc(sizeof(RaftState));
@@ -366,6 +414,11 @@ found_cluster(const FormerMember *former, uint64 applied)
 	{
 		List	   *findings = salvage_tables();
 
+		if ((problem = find_unreadable(findings)) != NULL)
+		{
+			refuse_unreadable(problem);
+			return;
+		}
 		is_corrupt = damage_of(findings, PART_STATE) != NULL;
 		history_damage = keep_history(findings);
 	}
@@ -389,9 +442,7 @@ found_cluster(const FormerMember *former, uint64 applied)
 	}
 	if (problem != NULL)
 	{
-		request_refuse(&founding.request, ERRCODE_DATA_CORRUPTED,
-					   "could not read the resources on this node", problem,
-					   "Repair the table, or export the readable resources and import them into a new cluster.");
+		refuse_unreadable(problem);
 		return;
 	}
 
@@ -438,6 +489,7 @@ founding_begin(const QueuedRecord *record)
 	founding.asked = true;
 	founding.request = record->request;
 	strlcpy(founding.snapshot, ((const RecoverRequest *) record->data)->snapshot, MAXPGPATH);
+	founding.discards_unreadable = ((const RecoverRequest *) record->data)->discards_unreadable;
 	founding.moved_ms = monotonic_ms();
 }
 

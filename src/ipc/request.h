@@ -104,6 +104,7 @@ typedef struct RecoverRequest
 	pg_uuid_t	cluster_id;		/* what is given up; WITHOUT_QUORUM, DETACH, YIELD */
 	char		reason[256];	/* to follow "this node is detached: "; DETACH, YIELD */
 	char		snapshot[MAXPGPATH];	/* file to load, or empty; AS_NEW_CLUSTER only */
+	bool		discards_unreadable;	/* rows that cannot be read; AS_NEW_CLUSTER only */
 } RecoverRequest;
 
 extern const SharedMemory request_memory;
