@@ -290,9 +290,9 @@ ok( $node->poll_query_until('postgres', q{SELECT string_agg(proname, ' ' ORDER B
 		FROM pg_proc p
 		WHERE pronamespace::regnamespace::text ~ '^store' AND prorettype <> 'trigger'::regtype
 			AND pg_stat_get_function_calls(oid) IS NULL},
-		'detach force_new_cluster history_start join keep_identity patch raft_admit raft_evict'
-		  . ' raft_pledge raft_receive raft_stream recover_without_quorum rejoin'
-		  . ' restore_as_new_cluster retain revision_at'),
+		'detach force_new_cluster history_start join keep_identity patch raft_admit'
+		  . ' raft_approve_repair raft_evict raft_pledge raft_receive raft_stream'
+		  . ' recover_without_quorum rejoin restore_as_new_cluster retain revision_at'),
 	'all were called but those that need another member');
 
 done_testing();

@@ -47,6 +47,7 @@ store.request_timeout = '5s'
 store.log_segment_size = '256kB'
 store.history_retention = -1
 store.history_size = '8GB'
+store.check_interval = '1s'
 EOC
 }
 
@@ -143,6 +144,9 @@ ok( StoreCluster::poll('all members to be compared', sub {
 					AND count(DISTINCT digest) = 1
 				FROM store.verify() WHERE agrees}))[1] eq 't'
 		}), 'store.verify() finds all members the same');
+is($_->safe_psql('postgres', 'SELECT cases FROM store.integrity'),
+	0, $_->name . ' took no fault for damage')
+  for $cluster->nodes;
 $cluster->has_no_crashes('no process crashed but those that were to');
 $_->stop('immediate') for $cluster->nodes;
 

@@ -102,7 +102,10 @@ for my $damage (\&flip_bit, \&zero_page)
 	my $original = slurp_file($file);
 	$damage->($file, 1);
 	is(sql($node, 'SELECT count(*) FROM store.keys'), 111, 'a cached page hides its bad copy');
-	is((StoreCluster::sqlstate($node, 'SELECT store.export()'))[0], 'XX001', 'an export fails');
+
+	# The background check may be the first to find it.
+	like((StoreCluster::sqlstate($node, 'SELECT store.export()'))[0],
+		qr/^(?:XX001|RS503)$/x, 'an export fails');
 	StoreCluster::has_problem($node, 'data_damaged', 'and the member stops',
 		message => qr/invalid \s page \s in \s block \s 1\b/x);
 	await_detached($node);
