@@ -98,6 +98,8 @@ def suites(checkout: Checkout) -> dict[str, list[Part]]:
 
     script = "scripts/operator-torture"
     operator_torture = part(f"SEEDS=25 {script}", count_totals, script, min_tests=25)
+    storage = ("scripts/storage-torture", "test/storage/*")
+    storage_torture = part(f"ROUNDS=50 {storage[0]}", count_totals, *storage, min_tests=50)
     compare = "test/kubernetes/compare.pl"
     torture = "test/tap/093_torture.pl"
     tenants = checkout.files("bench/*") - checkout.files("bench/results/*", "*.md")
@@ -120,6 +122,7 @@ def suites(checkout: Checkout) -> dict[str, list[Part]]:
             installed("torture MINUTES=10 LINK_MS=1 FLUSH_MS=2", torture),
         ],
         "operator-torture": 4 * [operator_torture],
+        "storage-torture": 4 * [storage_torture],
         "simulator": 4 * [simulator(checkout, 25_000)],
         **servers(checkout),
         "mutants": mutants(checkout),
