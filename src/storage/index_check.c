@@ -73,14 +73,13 @@ links_of(Page page, BlockNumber block)
 								PostingItemGetBlockNumber(GinDataPageGetPostingItem(page, i)));
 		return links;
 	}
-	for (OffsetNumber i = FirstOffsetNumber; i <= PageGetMaxOffsetNumber(page); i++)
+	for (OffsetNumber i = PageGetMaxOffsetNumber(page); i >= FirstOffsetNumber; i--)
 	{
 		IndexTuple	entry = (IndexTuple) PageGetItem(page, PageGetItemId(page, i));
 
-		if (!GinPageIsLeaf(page))
+		/* The root of a posting tree is stored in the same place as a downlink. */
+		if (!GinPageIsLeaf(page) || GinIsPostingTree(entry))
 			links = lappend_oid(links, GinGetDownlink(entry));
-		else if (GinIsPostingTree(entry))
-			links = lappend_oid(links, GinGetPostingTree(entry));
 	}
 	return links;
 }
