@@ -10,6 +10,7 @@ use Carp;
 use List::Util qw(max min);
 use Measure qw(report observe measure median table summarize plot);
 use PostgreSQL::Test::Utils;
+use Repair qw(check_cost repair_cost);
 use Systems qw(slow_down start_systems start_program postmaster processes only_on time_crash
   time_join add_store_server call);
 use Tenants qw(drill);
@@ -459,6 +460,23 @@ sub resume
 	return;
 }
 
+sub damage
+{
+	my $count = $ENV{OBJECTS} // 200_000;
+	my @update = ("-count=$count", qw(-any-revision update));
+
+	$rounds = $ENV{ROUNDS} // 3;
+	fill($store, "-count=$count");
+	my ($time, $memory) = repair_cost($cluster, $store, $rounds);
+	cmp_ok($time, '<=', 1.5, 'a repair takes at most 1.5 times as long as adding a member');
+	cmp_ok($memory, '<=', 1.5, 'and at most 1.5 times the memory');
+
+	$cluster->wait_ready($_) for $cluster->nodes;
+	my $rate = sub { return load($store, "-duration=$_[0]s", @update)->{rate} };
+	cmp_ok(check_cost($store, $rounds, $rate), '>', 0.97, 'the check costs less than 3%');
+	return;
+}
+
 # The function, the number of members, and the systems to compare with.
 my %cases = (
 	zones => [ \&zones, 3, qw(etcd kine) ],
@@ -468,6 +486,7 @@ my %cases = (
 	kubernetes => [ \&kubernetes, 3, qw(etcd kine) ],
 	transaction => [ \&transaction, 3 ],
 	large => [ \&large, 3, 'etcd' ],
+	damage => [ \&damage, 3 ],
 	scale => [ \&scale, 1 ],
 	leases => [ \&leases, 3 ],
 	delete => [ \&deletion, 3, 'etcd' ],
