@@ -471,7 +471,7 @@ sub damage
 	cmp_ok($time, '<=', 1.5, 'a repair takes at most 1.5 times as long as adding a member');
 	cmp_ok($memory, '<=', 1.5, 'and at most 1.5 times the memory');
 
-	$cluster->wait_ready($_) for $cluster->nodes;
+	$cluster->wait_ready($_) for @{ $store->{nodes} };
 	my $rate = sub { return load($store, "-duration=$_[0]s", @update)->{rate} };
 	cmp_ok(check_cost($store, $rounds, $rate), '>', 0.97, 'the check costs less than 3%');
 	return;

@@ -14,7 +14,7 @@ use PostgreSQL::Test::Utils;
 use Systems qw(call family processes);
 use Time::HiRes qw(sleep time);
 
-our @EXPORT_OK = qw(report observe measure median table summarize plot);
+our @EXPORT_OK = qw(report observe measure median table summarize plot read_proc);
 
 my @COLUMNS = (
 	[ rate => 'per second', '%11.2f' ],

@@ -10,14 +10,17 @@ use Exporter qw(import);
 use IPC::Run;
 use List::Util qw(max);
 use Measure qw(report read_proc median);
-use Systems qw(family postmaster);
+use Systems qw(postmaster add_store_server);
 use Test::More;
 use Time::HiRes qw(sleep time);
 
 our @EXPORT_OK = qw(check_cost repair_cost);
 
 # The check works in bursts, so a round must last for several of them.
-my $CHECK_SECONDS = 120;
+my $CHECK_SECONDS = 90;
+
+# Meanwhile it uses up the time that it has saved while it was off.
+my $WARM_UP_SECONDS = 10;
 
 # Call $load->(seconds), which returns a rate, with the check always due and with it off.
 sub check_cost
@@ -40,6 +43,7 @@ sub check_cost
 		for my $interval ($round % 2 ? qw(0 1s) : qw(1s 0))
 		{
 			set($_, 'store.check_interval', $interval) for @nodes;
+			$load->($WARM_UP_SECONDS);
 			$rate{$interval} = $load->($ENV{SLICE} // $CHECK_SECONDS);
 		}
 		push @ratios, $rate{'1s'} / $rate{0};
@@ -61,7 +65,7 @@ sub await_new_id
 	while ($session->query($query) ne 't')
 	{
 		$memory = max($memory,
-			map { /^RssAnon: \s+ (\d+)/mx } read_proc('status', family(postmaster($node))));
+			map { /^RssAnon: \s+ (\d+)/mx } read_proc('status', postmaster($node)));
 		sleep 0.1;
 	}
 	my $seconds = time - $start;
@@ -71,12 +75,11 @@ sub await_new_id
 
 sub time_adding
 {
-	my ($cluster, $node, $leader) = @_;
+	my ($cluster, $name, $leader) = @_;
+	my $node = add_store_server($name);
 	my $id = sql($node, 'SELECT node_id FROM store.status');
 
-	sql($node, 'SELECT store.leave()');
-	sql($node, 'DROP EXTENSION store; CREATE EXTENSION store');
-	sql($node, q{SELECT store.grant_keys('app', 'write', '')});
+	sql($node, q{CREATE ROLE app LOGIN ROLE endpoint; SELECT store.grant_keys('app', 'write', '')});
 	my $start = time;
 	my $join = IPC::Run::start(
 		[ qw(psql -Xq -d), $node->connstr('postgres'), '-c',
@@ -85,6 +88,9 @@ sub time_adding
 	my @result = await_new_id($node, $id, $start);
 
 	ok($join->finish, 'the member is added') or diag($output);
+	sql($node, 'SELECT store.leave()');
+	$node->stop('immediate');
+	$node->clean_node;
 	return @result;
 }
 
@@ -104,18 +110,16 @@ sub time_repair
 sub repair_cost
 {
 	my ($cluster, $store, $rounds) = @_;
-	my ($node) = @{ $store->{nodes} };
+	my @nodes = @{ $store->{nodes} };
+	my ($node, $leader) = @nodes[ 0, -1 ];
 	my (@times, @sizes);
 
 	set($node, 'store.auto_repair_limit', -1);
-	for (1 .. $rounds)
+	for my $round (1 .. $rounds)
 	{
-		my ($leader) = $cluster->others($node);
-
-		sql($leader, "SELECT store.transfer_leadership('@{[ $leader->name ]}')");
-		sql($_, 'CHECKPOINT') for $cluster->nodes;
-		my @added = time_adding($cluster, $node, $leader);
-		sql($_, 'CHECKPOINT') for $cluster->nodes;
+		sql($_, 'CHECKPOINT') for @nodes;
+		my @added = time_adding($cluster, "added$round", $leader);
+		sql($_, 'CHECKPOINT') for @nodes;
 		my @repaired = time_repair($node);
 
 		report('adding a member: %.1f s, %.0f MB; a repair: %.1f s, %.0f MB', @added, @repaired);
