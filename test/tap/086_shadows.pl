@@ -271,7 +271,7 @@ my @calls = (
 	  . 'COPY (SELECT * FROM store.raft_resources) TO STDOUT;'
 	  . 'COPY (SELECT * FROM store.raft_events ORDER BY resource_version, ordinal) TO STDOUT;'
 	  . 'COMMIT',
-	q{SELECT store_internal.raft_identity(), store_internal.raft_digest(4, 1),
+	q{SELECT store_internal.raft_identity(), store_internal.raft_digest(4, 2),
 		store_internal.raft_steer('look', 'node')},
 	'LISTEN store');
 my @trapped;

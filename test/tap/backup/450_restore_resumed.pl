@@ -3,6 +3,7 @@
 use strict;
 use warnings;
 
+use Damage qw(await);
 use JSON::PP;
 use KeyObjects;
 use PostgreSQL::Test::Utils;
@@ -12,7 +13,7 @@ use StorectlAdvice qw(await_code);
 use StorectlGuards qw(refuses files);
 use Test::More;
 
-my $cluster = StoreCluster->new(steady => 1, conf => 'fsync = off');
+my $cluster = StoreCluster->new(steady => 1, conf => "fsync = off\nstore.check_interval = 0");
 my ($one, $two, $three) = my @nodes = $cluster->nodes;
 my $file = PostgreSQL::Test::Utils::tempdir() . '/backup';
 local $ENV{PGPASSFILE} = $one->basedir . '/passfile';
@@ -111,10 +112,9 @@ refuses(sub { contents($three) },
 recreate($three);
 $cluster->join_node($three, $one);
 
-sql($one, q{SET allow_system_table_mods = on; CREATE TABLE lost AS TABLE store.keys;
-	DELETE FROM store.keys});
-fails(restore($one), 1, qr/could not verify member "node1"/, 'a member that lacks rows');
-sql($one, 'SET allow_system_table_mods = on; INSERT INTO store.keys TABLE lost');
+sql($three, 'SELECT store.barrier(); SET allow_system_table_mods = on; DELETE FROM store.keys');
+fails(restore($one), 1, qr/could not verify member "node3"/, 'a member that lacks rows');
+await($three, 'SELECT bool_and(resolved_at IS NOT NULL) FROM store.damage_log');
 succeeds(restore($one), 'the second restore');
 my $identity = sub { sql($one, 'SELECT cluster_id, m.node_id FROM store.status, store.members m') };
 my $before = $identity->();

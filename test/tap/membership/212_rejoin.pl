@@ -8,7 +8,7 @@ use EtcdCluster qw(b64);
 use PostgreSQL::Test::Utils;
 use Test::More;
 
-my $cluster = EtcdCluster->new;
+my $cluster = EtcdCluster->new(conf => "store.auto_repair = off\n");
 my ($one, $two, $three) = $cluster->nodes;
 my $get = q{SELECT store.get('ConfigMap', 'old', 'default') IS NOT NULL};
 
