@@ -77,6 +77,8 @@ leaves('on', 'a crashed, empty server');
 
 # The pg_checksums of a killed run would hold this lock.
 disable();
+my $endpoint = $node->background_psql('postgres');
+$endpoint->query_safe(q{SET application_name = 'store-etcd'});    # the real one comes and goes
 open(my $lock, '<', $data) or die "$data: $!";
 flock($lock, LOCK_EX) or die "flock: $!";
 my $err = '';
@@ -86,7 +88,8 @@ $run->pump until $err =~ /waiting for another process|enabling/;
 unlike($err, qr/enabling/, 'a second pg_checksums does not start');
 close $lock or die "close: $!";
 ok($run->finish, 'init continues') or diag($err);
-is(sql('SHOW data_checksums'), 'on', 'a running, empty server gets checksums');
+is(sql('SHOW data_checksums'), 'on', 'a running, empty server gets checksums') or diag($err);
+$endpoint->{run}->kill_kill;
 
 # A member with data, as release 0.3 has left it
 local $ENV{STORECTL_CERTS} = "$top/certs/admin";

@@ -13,13 +13,15 @@ from storectl.output import progress, warn
 
 LARGE_OBJECTS = "base/*/2613"
 SIGNS_OF_RECOVERY = ("standby.signal", "recovery.signal", "backup_label")
-# 16384 is the first OID of users.  The sessions of this command may not have ended yet.
+# 16384 is the first OID of users.  The sessions of this command may not have ended yet, and after
+# an interrupted run the etcd endpoint keeps connecting to look for the extension.
 USE = """
     SELECT CASE
         WHEN EXISTS (TABLE pg_stat_replication) THEN 'has a standby'
         WHEN EXISTS (SELECT FROM pg_roles WHERE oid >= 16384) THEN 'has roles of its users'
         WHEN EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'client backend'
-            AND application_name <> current_setting('application_name')) THEN 'has other sessions'
+            AND application_name NOT IN (current_setting('application_name'), 'store-etcd'))
+            THEN 'has other sessions'
     END
 """
 
