@@ -294,14 +294,17 @@ checked_scan_prefer(void)
 							 GUC_ACTION_SAVE, true, 0, false);
 }
 
-/* Users' indexes and tables are not the store's business, whatever their names. */
+/*
+ * The planner can prefer a B-tree that a user has added, such as a field index.  Other kinds of
+ * users' indexes prove nothing: BRIN also leads to pages that were never written.
+ */
 static bool
-is_own(Relation index)
+is_checked(Relation index)
 {
 	Relation	table = index != NULL ? RelationIdGetRelation(index->rd_index->indrelid) : NULL;
-	bool		result = table != NULL &&
-		shape_has_index(RelationGetRelationName(table), RelationGetRelationName(index)) &&
-		shape_is_installed(table);
+	bool		result = table != NULL && shape_is_installed(table) &&
+		(index->rd_rel->relam == BTREE_AM_OID ||
+		 shape_has_index(RelationGetRelationName(table), RelationGetRelationName(index)));
 
 	if (table != NULL)
 		RelationClose(table);
@@ -309,9 +312,9 @@ is_own(Relation index)
 }
 
 static void
-attach_if_own(Relation index)
+attach_if_checked(Relation index)
 {
-	if (index != NULL && index->rd_indam != &checked_btree && is_own(index))
+	if (index != NULL && index->rd_indam != &checked_btree && is_checked(index))
 		attach(index);
 }
 
@@ -353,28 +356,28 @@ checked_bitmap_heap_scan(PlanState *node)
 }
 
 static bool
-has_foreign_index(PlanState *node, void *context)
+has_unchecked_index(PlanState *node, void *context)
 {
 	if (IsA(node, BitmapIndexScanState))
-		return !is_own(((BitmapIndexScanState *) node)->biss_RelationDesc);
-	return planstate_tree_walker(node, has_foreign_index, context);
+		return !is_checked(((BitmapIndexScanState *) node)->biss_RelationDesc);
+	return planstate_tree_walker(node, has_unchecked_index, context);
 }
 
 static bool
 attach_to_plan(PlanState *node, void *context)
 {
-	if (IsA(node, IndexScanState) && is_own(((IndexScanState *) node)->iss_RelationDesc))
+	if (IsA(node, IndexScanState) && is_checked(((IndexScanState *) node)->iss_RelationDesc))
 	{
 		attach(((IndexScanState *) node)->iss_RelationDesc);
 		checked_scan_attach_toast(((ScanState *) node)->ss_currentRelation);
 	}
 	else if (IsA(node, IndexOnlyScanState))
-		attach_if_own(((IndexOnlyScanState *) node)->ioss_RelationDesc);
+		attach_if_checked(((IndexOnlyScanState *) node)->ioss_RelationDesc);
 	else if (IsA(node, BitmapIndexScanState) &&
-			 is_own(((BitmapIndexScanState *) node)->biss_RelationDesc))
+			 is_checked(((BitmapIndexScanState *) node)->biss_RelationDesc))
 		index_check_gin_start(((BitmapIndexScanState *) node)->biss_RelationDesc);
 	else if (IsA(node, BitmapHeapScanState) && node->ExecProcNodeReal != checked_bitmap_heap_scan &&
-			 !has_foreign_index(outerPlanState(node), NULL))
+			 !has_unchecked_index(outerPlanState(node), NULL))
 	{
 		bitmap_heap_scan = node->ExecProcNodeReal;
 		ExecSetExecProcNode(node, checked_bitmap_heap_scan);
@@ -401,7 +404,7 @@ on_relation_info(PlannerInfo *root, Oid oid, bool is_parent, RelOptInfo *rel)
 		{
 			Relation	index = RelationIdGetRelation(info->indexoid);
 
-			attach_if_own(index);
+			attach_if_checked(index);
 			if (index != NULL)
 				RelationClose(index);
 		}

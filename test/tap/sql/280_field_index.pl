@@ -34,13 +34,15 @@ sub put_pods
 	return;
 }
 
-# Check the number of rows that a role gets, and of field indexes that the query scans.
+# Check the number of rows that a role gets, and of field indexes that the query searches.  A list
+# can also read such an index from end to end, in place of the table.
 sub finds
 {
 	my ($role, $query, $rows, $indexes) = @_;
 
 	return is(sql("BEGIN; SET LOCAL ROLE $role; SELECT count(*) FROM ($query) AS found;
-			SELECT count(*) $INDEXES AND pg_stat_get_xact_numscans(indexrelid) > 0"),
+			SELECT count(*) $INDEXES AND pg_stat_get_xact_numscans(indexrelid) > 0
+				AND pg_stat_get_xact_tuples_returned(indexrelid) < 100"),
 		"$rows\n$indexes", "$role: " . $query =~ s/\s+/ /gr);
 }
 
