@@ -7,7 +7,7 @@ tap: export SERVER_CONFIG = $(firstword $(wildcard $(dir $(PGXS))../../../../bin
 .PHONY: upgrades
 upgrades:
 	STORE_ALL_RELEASES=yes PARTS='^Clusters' \
-		PROVE_TESTS='$(wildcard test/tap/upgrade/16[023]_*.pl)' scripts/check
+		PROVE_TESTS='$(wildcard test/tap/upgrade/16[0239]_*.pl)' scripts/check
 
 # PostgreSQL 15 and 18 are obtained, unless PG_CONFIG and NEWEST_PG_CONFIG name them.
 .PHONY: major-upgrade
