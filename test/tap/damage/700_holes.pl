@@ -113,12 +113,12 @@ check_read("a reader's $_", 'store.resources', $object, sql_fails("SET ROLE read
 check_read('a bitmap scan', 'store.resources', $object,
 	sql_fails(q{SET enable_seqscan = off; SET enable_indexscan = off;}
 		  . q{ SELECT name FROM store.resources WHERE labels @> '{"v": "two"}'}));
-sql($node, q{CREATE INDEX by_name ON store.resources (name) WHERE kind = 'ConfigMap'});
+sql($node, q{CREATE INDEX by_age ON store.resources (resource_version)});
 check_read("a user's index", 'store.resources', $object,
 	sql_fails(q{SET enable_seqscan = off; SET enable_bitmapscan = off;}
-		  . q{ SELECT object FROM store.resources WHERE kind = 'ConfigMap' ORDER BY name}),
-	evidence => qr/"by_name" \s leads \s to \s a \s zeroed \s page/x);
-sql($node, 'DROP INDEX store.by_name');
+		  . q{ SELECT object FROM store.resources ORDER BY resource_version}),
+	evidence => qr/"by_age" \s leads \s to \s a \s zeroed \s page/x);
+sql($node, 'DROP INDEX store.by_age');
 check_read('store.watch()', 'store.events_0', $object,
 	sql_fails(q{SELECT store.watch(1, timeout => '0')}));
 
