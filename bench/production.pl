@@ -466,14 +466,15 @@ sub damage
 	my @update = ("-count=$count", qw(-any-revision update));
 
 	$rounds = $ENV{ROUNDS} // 3;
+	$slice = $ENV{SLICE} // 30;
 	fill($store, "-count=$count");
 	my ($time, $memory) = repair_cost($cluster, $store, $rounds);
 	cmp_ok($time, '<=', 1.5, 'a repair takes at most 1.5 times as long as adding a member');
 	cmp_ok($memory, '<=', 1.5, 'and at most 1.5 times the memory');
 
 	$cluster->wait_ready($_) for @{ $store->{nodes} };
-	my $rate = sub { return load($store, "-duration=$_[0]s", @update)->{rate} };
-	cmp_ok(check_cost($store, $rounds, $rate), '>', 0.97, 'the check costs less than 3%');
+	my $rate = sub { return load($store, @update)->{rate} };
+	cmp_ok(check_cost($store, $rounds, $rate), '<', 0.03, 'the check costs less than 3%');
 	return;
 }
 

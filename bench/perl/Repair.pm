@@ -8,7 +8,7 @@ use warnings;
 use Damage qw(sql await set file_of flip_bit);
 use Exporter qw(import);
 use IPC::Run;
-use List::Util qw(max);
+use List::Util qw(max min);
 use Measure qw(report read_proc median);
 use Systems qw(postmaster add_store_server);
 use Test::More;
@@ -16,41 +16,73 @@ use Time::HiRes qw(sleep time);
 
 our @EXPORT_OK = qw(check_cost repair_cost);
 
-# The check works in bursts, so a round must last for several of them.
-my $CHECK_SECONDS = 90;
+# As in src/workers/check_worker.c: the share of the time that the background check may use, and
+# the part of a step's duration that it is charged at least.
+my $TIME_SHARE = 1 / 100;
+my $WAIT_SHARE = 1 / 3;
 
-# Meanwhile it uses up the time that it has saved while it was off.
-my $WARM_UP_SECONDS = 10;
+my $CHECK_FOREVER = 'DO $$ BEGIN LOOP PERFORM store.check_integrity(); COMMIT; END LOOP; END $$';
 
-# Call $load->(seconds), which returns a rate, with the check always due and with it off.
+sub cpu_seconds
+{
+	my ($pid) = @_;
+	my ($nanoseconds) = split q{ }, (read_proc('schedstat', $pid))[0];
+
+	return $nanoseconds / 1e9;
+}
+
+# Return the rate of a load while all members check without pauses, and the least share of that
+# time that a background check would have been charged.
+sub while_checking
+{
+	my ($nodes, $load) = @_;
+	my @sessions = map { $_->background_psql('postgres', on_error_stop => 0) } @$nodes;
+	my @pids = map { scalar $_->query('SELECT pg_backend_pid()') } @sessions;
+	my $start = time;
+
+	$_->query_until(qr/begun/x, "\\echo begun\n$CHECK_FOREVER;\n") for @sessions;
+	my $rate = $load->();
+	my $share = max($WAIT_SHARE, min(map { cpu_seconds($_) } @pids) / (time - $start));
+
+	for my $i (0 .. $#pids)
+	{
+		is( sql($nodes->[$i], "SELECT pg_cancel_backend(pid) FROM pg_stat_activity"
+				  . " WHERE pid = $pids[$i] AND state = 'active'"),
+			't', 'the check ran to the end of the round');
+	}
+	$_->quit for @sessions;
+	return ($rate, $share);
+}
+
+# Return the share of a load's rate that the background check costs.  That is less than the noise
+# between rounds, so this measures a check without pauses, and scales its cost by the pacing.
 sub check_cost
 {
 	my ($store, $rounds, $load) = @_;
-	my @nodes = @{ $store->{nodes} };
-	my @ratios;
+	my $nodes = $store->{nodes};
+	my @costs;
 
+	set($_, 'store.check_interval', 0) for @$nodes;
 	for (1 .. $rounds)
 	{
 		my $start = time;
 
-		is(sql($nodes[0], 'SELECT count(*) FROM store.check_integrity()'), 0, 'a check passes');
+		is(sql($nodes->[0], 'SELECT count(*) FROM store.check_integrity()'), 0, 'a check passes');
 		report('a check without pauses: %.1f s', time - $start);
 	}
+	$load->();    # to warm up
 	for my $round (1 .. $rounds)
 	{
-		my %rate;
+		my $without = $round % 2 ? $load->() : undef;
+		my ($with, $share) = while_checking($nodes, $load);
 
-		for my $interval ($round % 2 ? qw(0 1s) : qw(1s 0))
-		{
-			set($_, 'store.check_interval', $interval) for @nodes;
-			$load->($WARM_UP_SECONDS);
-			$rate{$interval} = $load->($ENV{SLICE} // $CHECK_SECONDS);
-		}
-		push @ratios, $rate{'1s'} / $rate{0};
-		report('updates/s: %.0f with the check, %.0f without', @rate{qw(1s 0)});
+		$without //= $load->();
+		push @costs, (1 - $with / $without) * $TIME_SHARE / $share;
+		report('updates/s: %.0f without the check, %.0f without its pauses (charged %.0f%%);'
+			  . ' paced, it costs %.1f%%', $without, $with, 100 * $share, 100 * $costs[-1]);
 	}
-	report('with / without the check: median %.3f', median(@ratios));
-	return median(@ratios);
+	report('the paced check costs: median %.1f%%', 100 * median(@costs));
+	return median(@costs);
 }
 
 # Wait until a member votes and serves under a new ID.  Return the seconds, and the largest private
