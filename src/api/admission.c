@@ -280,10 +280,12 @@ judge(const KindRules *rules, const Command *command, Jsonb *object, Jsonb *stor
 static Jsonb *
 read_stored(const ResourceKey *key)
 {
-	int			level = api_limit_locks();
-	Jsonb	   *stored = api_stored(key);
+	LimitedLookup lookup;
+	Jsonb	   *stored;
 
-	AtEOXact_GUC(true, level);
+	api_begin_lookup(&lookup);
+	stored = api_stored(key);
+	api_end_lookup(&lookup);
 	return stored;
 }
 

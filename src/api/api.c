@@ -468,6 +468,41 @@ api_limit_locks(void)
 	return level;
 }
 
+/* Clients try another member after RS503, and nothing has been submitted yet. */
+static void
+report_as_unavailable(void *arg)
+{
+	if (geterrcode() != ERRCODE_LOCK_NOT_AVAILABLE)
+		return;
+	errcode(ERRCODE_STORE_UNAVAILABLE);
+	errdetail("A table of the store stayed locked for %d ms (store.request_timeout). Nothing was written.",
+			  store_request_timeout);
+	errhint("Try again, preferably on another member.");
+}
+
+void
+api_begin_lookup(LimitedLookup *lookup)
+{
+	int			own_timeout = LockTimeout;
+
+	lookup->level = api_limit_locks();
+	lookup->callback = (ErrorContextCallback)
+	{
+		.previous = error_context_stack, .callback = report_as_unavailable
+	};
+
+	/* The caller's own lock_timeout has its usual effect. */
+	if (LockTimeout != own_timeout)
+		error_context_stack = &lookup->callback;
+}
+
+void
+api_end_lookup(LimitedLookup *lookup)
+{
+	error_context_stack = lookup->callback.previous;
+	AtEOXact_GUC(true, lookup->level);
+}
+
 int
 api_open_queries(void)
 {

@@ -87,6 +87,16 @@ extern Jsonb *api_get(const ResourceKey *key);
  */
 extern int	api_limit_locks(void);
 
+/* The same for a lookup on behalf of a request, which fails with RS503 at that limit. */
+typedef struct LimitedLookup
+{
+	int			level;
+	ErrorContextCallback callback;
+} LimitedLookup;
+
+extern void api_begin_lookup(LimitedLookup *lookup);
+extern void api_end_lookup(LimitedLookup *lookup);
+
 /*
  * Begin and end queries of our own, by SPI.  They are never compiled: the planner
  * counts what the history costs as a whole, and they read little of it.

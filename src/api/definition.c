@@ -21,7 +21,6 @@
 #include "ipc/node_status.h"
 #include "miscadmin.h"
 #include "resource/schema.h"
-#include "utils/guc.h"
 #include "utils/hsearch.h"
 #include "utils/memutils.h"
 
@@ -155,12 +154,13 @@ definition_find(const ResourceKey *key)
 	found = hash_search(known, name, HASH_FIND, NULL);
 	if (found == NULL)
 	{
-		int			level = api_limit_locks();
+		LimitedLookup lookup;
 
+		api_begin_lookup(&lookup);
 		caller = MemoryContextSwitchTo(cache_context);
 		load_rules(&rules, key);
 		MemoryContextSwitchTo(caller);
-		AtEOXact_GUC(true, level);
+		api_end_lookup(&lookup);
 		strlcpy(rules.name, name, KIND_NAME_SIZE);
 		found = hash_search(known, name, HASH_ENTER, NULL);
 		*found = rules;

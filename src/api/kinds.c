@@ -114,8 +114,10 @@ find_types(const ResourceKey *key, KindPart part, int source)
 	MemoryContext caller = CurrentMemoryContext;
 	List	   *types = NIL;
 	StatementScope scope;
-	int			limited = api_limit_locks();
+	LimitedLookup lookup;
 	int			level;
+
+	api_begin_lookup(&lookup);
 
 	/* the call may wait, and must hold no lock on keys or the history then */
 	statement_enter(&scope);
@@ -140,7 +142,7 @@ find_types(const ResourceKey *key, KindPart part, int source)
 	}
 	api_close_queries(level);
 	statement_leave(&scope);
-	AtEOXact_GUC(true, limited);
+	api_end_lookup(&lookup);
 	return types;
 }
 
