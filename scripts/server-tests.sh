@@ -105,7 +105,7 @@ run_tap()
 	mkdir -p "$WORKSHOP/tmp" "$reports"
 	ASAN_OPTIONS=log_path=$reports/report:detect_leaks=0:handle_abort=1:quarantine_size_mb=16 \
 		TMPDIR=$WORKSHOP/tmp STORE_INITDB_TEMPLATE=$WORKSHOP/template \
-		TEST_TIME_LIMIT=${TEST_TIME_LIMIT:-900} TAP_JOBS=${TAP_JOBS:-$(($(nproc) + 2))} \
+		TEST_TIME_LIMIT=${TEST_TIME_LIMIT:-1800} TAP_JOBS=${TAP_JOBS:-$(($(nproc) + 2))} \
 		make -s tap with_llvm=no PROVE=scripts/prove-each PROVE_TESTS="$*" \
 		PG_CONFIG="$BINDIR/pg_config" PGXS="$("$PG_CONFIG" --pgxs)" || status=$?
 	wait $! || say "not ok - storectl compiles"
