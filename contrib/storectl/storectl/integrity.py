@@ -44,7 +44,7 @@ DAMAGED_INDEXES = """
     FROM store.check_integrity() LEFT JOIN pg_class AS c ON relname = relation
         AND relnamespace = 'store'::regnamespace AND relkind = 'i' AND part <> 'log'
 """
-HINT = 'Repeat the command on another member. "storectl status" shows which are sound.'
+HINT = '"storectl status" shows which members are sound, and how to repair the others.'
 
 
 def find_damage(session: Session, parts: Sequence[str]) -> str | None:
