@@ -50,6 +50,7 @@
 #include "commands/extension.h"
 #include "commands/trigger.h"
 #include "common/compat.h"
+#include "common/release.h"
 #include "executor/executor.h"
 #include "fmgr.h"
 #include "miscadmin.h"
@@ -153,8 +154,7 @@ check_view_locks(PlannedStmt *statement)
 	foreach_ptr(RangeTblEntry, entry, statement->rtable)
 	{
 		if (entry->rellockmode == RowShareLock && entry->relkind == RELKIND_VIEW &&
-			entry->relid ==
-			get_relname_relid("writable_resources", get_namespace_oid(STORE_SCHEMA, true)))
+			release_owns_relation(entry->relid, "writable_resources"))
 			ereport(ERROR,
 					(errcode(ERRCODE_WRONG_OBJECT_TYPE),
 					 errmsg("cannot lock rows of \"store.writable_resources\""),
@@ -274,8 +274,7 @@ store_table(Oid relation)
 {
 	const char *table;
 
-	if (!OidIsValid(relation) ||
-		get_rel_namespace(relation) != get_namespace_oid(STORE_SCHEMA, true))
+	if (!OidIsValid(relation) || !release_owns_schema(get_rel_namespace(relation)))
 		return NULL;
 	table = get_rel_name(relation);
 	return table != NULL && shape_n_columns(table) > 0 ? table : NULL;

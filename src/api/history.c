@@ -23,9 +23,9 @@
 
 #include "api/hooks.h"
 #include "api/row_builder.h"
-#include "catalog/namespace.h"
 #include "catalog/pg_type.h"
 #include "common/compat.h"
+#include "common/release.h"
 #include "executor/spi.h"
 #include "funcapi.h"
 #include "ipc/node_status.h"
@@ -407,10 +407,11 @@ plan_without_jit(Query *parse, const char *text, int options, ParamListInfo para
 	PlannedStmt *plan = (prev_planner_hook ? prev_planner_hook : standard_planner)
 		(parse, text, options, params);
 
-	if (plan->jitFlags != PGJIT_NONE &&
-		list_member_oid(plan->relationOids,
-						get_relname_relid("key_history", get_namespace_oid(STORE_SCHEMA, true))))
-		plan->jitFlags = PGJIT_NONE;
+	for (int i = 0; plan->jitFlags != PGJIT_NONE && i < list_length(plan->relationOids); i++)
+	{
+		if (release_owns_relation(list_nth_oid(plan->relationOids, i), "key_history"))
+			plan->jitFlags = PGJIT_NONE;
+	}
 	return plan;
 }
 

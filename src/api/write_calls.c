@@ -13,6 +13,7 @@
 #include "catalog/namespace.h"
 #include "catalog/pg_proc.h"
 #include "catalog/pg_type.h"
+#include "common/release.h"
 #include "nodes/nodeFuncs.h"
 #include "utils/lsyscache.h"
 #include "utils/syscache.h"
@@ -33,7 +34,7 @@ write_call_is(Oid function)
 	if (function < FirstNormalObjectId || func_parallel(function) != PROPARALLEL_UNSAFE)
 		return false;
 	schema = get_namespace_oid(STORE_SCHEMA, true);
-	if (!OidIsValid(schema))
+	if (!release_owns_schema(schema))
 		return false;
 	if (get_func_rettype(function) ==
 		GetSysCacheOid2(TYPENAMENSP, Anum_pg_type_oid, CStringGetDatum("result"),

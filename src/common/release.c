@@ -16,6 +16,7 @@
 #include "access/htup_details.h"
 #include "access/table.h"
 #include "catalog/dependency.h"
+#include "catalog/namespace.h"
 #include "catalog/pg_depend.h"
 #include "catalog/pg_extension.h"
 #include "catalog/pg_language.h"
@@ -26,6 +27,7 @@
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
 #include "utils/inval.h"
+#include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/syscache.h"
 
@@ -163,6 +165,21 @@ release_installed(void)
 		cached_at = creating_extension ? 0 : before;
 	}
 	return release;
+}
+
+bool
+release_owns_schema(Oid schema)
+{
+	return OidIsValid(schema) && schema == get_namespace_oid(STORE_SCHEMA, true) &&
+		release_installed() != RELEASE_NONE;
+}
+
+bool
+release_owns_relation(Oid relation, const char *name)
+{
+	Oid			schema = get_rel_namespace(relation);
+
+	return release_owns_schema(schema) && relation == get_relname_relid(name, schema);
 }
 
 const char *

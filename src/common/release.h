@@ -31,6 +31,15 @@ typedef enum Release
  */
 extern Release release_installed(void);
 
+/*
+ * Tell whether this is schema "store", and the extension exists.  Hooks run in every database,
+ * and an application may use the same names.
+ */
+extern bool release_owns_schema(Oid schema);
+
+/* Tell whether this is the extension's table or view of that name. */
+extern bool release_owns_relation(Oid relation, const char *name);
+
 /* If this library cannot serve the SQL objects, return an error message and set *hint. */
 extern const char *release_unsupported(const char **hint);
 

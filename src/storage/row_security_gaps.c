@@ -11,10 +11,10 @@
 
 #include "access/htup_details.h"
 #include "catalog/dependency.h"
-#include "catalog/namespace.h"
 #include "catalog/pg_auth_members.h"
 #include "catalog/pg_authid.h"
 #include "catalog/pg_class.h"
+#include "common/release.h"
 #include "lib/stringinfo.h"
 #include "miscadmin.h"
 #include "optimizer/paths.h"
@@ -39,7 +39,7 @@ store_table_of_toast(Oid toast)
 
 	/* Despite its name, this follows any dependency of one relation on another. */
 	if (!sequenceIsOwned(toast, DEPENDENCY_INTERNAL, &table, &column) ||
-		get_rel_namespace(table) != get_namespace_oid(STORE_SCHEMA, true))
+		!release_owns_schema(get_rel_namespace(table)))
 		return InvalidOid;
 	return shape_n_columns(get_rel_name(table)) > 0 ? table : InvalidOid;
 }

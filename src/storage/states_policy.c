@@ -18,8 +18,7 @@
 
 #include "access/attmap.h"
 #include "access/table.h"
-#include "catalog/namespace.h"
-#include "commands/extension.h"
+#include "common/release.h"
 #include "nodes/makefuncs.h"
 #include "rewrite/rewriteManip.h"
 #include "rewrite/rowsecurity.h"
@@ -98,9 +97,7 @@ policies_of_states(CmdType command, Relation rel, bool permissive)
 		if (strcmp(RelationGetRelationName(rel), borrowers[i].table) == 0)
 			source = borrowers[i].source;
 	}
-	if (command != CMD_SELECT || source == NULL ||
-		RelationGetNamespace(rel) != get_namespace_oid(STORE_SCHEMA, true) ||
-		!OidIsValid(get_extension_oid("store", true)))
+	if (command != CMD_SELECT || source == NULL || !release_owns_schema(RelationGetNamespace(rel)))
 		return NIL;
 	events = table_open(table_oid(source), AccessShareLock);
 	map = map_columns(events, RelationGetRelid(rel));

@@ -206,8 +206,7 @@ bool
 shape_is_installed(Relation table)
 {
 	return find_shape(RelationGetRelationName(table)) != NULL &&
-		RelationGetNamespace(table) == get_namespace_oid(STORE_SCHEMA, true) &&
-		settings_in_store_database();
+		release_owns_schema(RelationGetNamespace(table)) && settings_in_store_database();
 }
 
 bool
