@@ -359,6 +359,9 @@ serve_until_decided(void)
 		QueuedRecord *record;
 
 		worker_check();
+		if (is_unjoined() && damage_is_reported(DAMAGE_ANY) &&
+			!pg_atomic_exchange_u32(&progress->may_need_repair, true))
+			status_wake(WORKER_LAUNCHER);
 		while ((record = raft_queue_next()) != NULL)
 			serve_detached(record);
 		raft_queue_release();

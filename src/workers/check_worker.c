@@ -15,6 +15,7 @@
  */
 #include "workers/check_worker.h"
 
+#include "cluster/standing.h"
 #include "common/clock.h"
 #include "common/compat.h"
 #include "ipc/damage.h"
@@ -45,6 +46,13 @@
 
 #define NEVER	PG_UINT64_MAX
 
+/* Its tables are empty, so only a suspicion is worth a pass.  Damage can keep it from joining. */
+static bool
+is_unjoined(void)
+{
+	return standing_published() == STANDING_UNJOINED;
+}
+
 static bool
 is_urgent_pass_due(const CheckSchedule *schedule, uint64 now_ms)
 {
@@ -60,11 +68,11 @@ due_ms(const CheckSchedule *schedule, uint64 now_ms, uint64 spare_ms)
 	uint64		due = schedule->rested_ms - Min(schedule->rested_ms, credit_ms);
 
 	if (damage_is_reported(DAMAGE_DATA) ||
-		!(status_is_active() || pg_atomic_read_u32(&progress->may_need_repair)))
+		!(status_is_active() || is_unjoined() || pg_atomic_read_u32(&progress->may_need_repair)))
 		return NEVER;
 	if (is_urgent_pass_due(schedule, now_ms) || (schedule->is_running && schedule->is_urgent))
 		return schedule->retry_ms;
-	if (store_check_interval == 0)
+	if (store_check_interval == 0 || is_unjoined())
 		return NEVER;
 	if (!schedule->is_running && schedule->begun_ms != 0)
 		due = Max(due, schedule->begun_ms + (uint64) store_check_interval * 1000);
@@ -97,7 +105,7 @@ end_pass(CheckSchedule *schedule)
 	uint64		duration_ms = monotonic_ms() - schedule->begun_ms;
 
 	schedule->is_running = false;
-	if (schedule->has_old_gap || damage_is_reported(DAMAGE_ANY))
+	if (schedule->has_old_gap || damage_is_reported(DAMAGE_ANY) || is_unjoined())
 		return;
 	status_clear_problem(PROBLEM_OLD_HISTORY);
 	check_status_complete((int64) duration_ms);

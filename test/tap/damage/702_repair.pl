@@ -97,4 +97,14 @@ start('b');
 is_repaired('b', 2, qr/events_0/x, 'an interrupted repair');
 is(sql('b', $CONTENTS), sql('c', $CONTENTS), 'the data is the same again');
 
+# Damage to empty tables would make every attempt to join fail.
+crash($_) for qw(b c);
+sql('a', $_) for 'DROP EXTENSION store CASCADE', 'CREATE EXTENSION store';
+await('a', q{SELECT state = 'unjoined' FROM store.member_state()});
+$file = file_of('a', 'store.cluster_data_pkey');
+while_stopped('a', sub { truncate $file, 0 or die "truncate: $!" });
+ok(await('a', 'SELECT repairs = 2 AND NOT damaged FROM store.integrity'),
+	'a node that has not joined is repaired too');
+is(sql('a', 'SELECT count(*) FROM store.check_integrity()'), 0, 'its tables are intact again');
+
 done_testing();
