@@ -157,4 +157,13 @@ ok(-e $full && !-e $saved[2], 'deletes only files without history');
 dated($node, '--history', '--keep=1');
 ok(!-e $full, 'a newer history replaces it');
 
+my ($intact, $decayed) = map { change($node, $_) && dated($node, '--history') } 11, 12;
+my $bytes = slurp_file($decayed);
+substr $bytes, length($bytes) / 2, 1, ~substr($bytes, length($bytes) / 2, 1);
+unlink $decayed or die "unlink: $!";
+append_to_file($decayed, $bytes);
+change($node, 13);
+fails(save($node, "$top/dated", '--keep=2', '--history'), 0, qr/corrupt/, 'a file has decayed');
+ok(-e $intact && -e $decayed, 'it does not displace an intact one');
+
 done_testing();

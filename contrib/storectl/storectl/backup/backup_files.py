@@ -105,6 +105,15 @@ def dated_name(file: SnapshotFile) -> str:
     return f"store-{file.saved_at:%Y%m%dT%H%M%SZ}-{file.revision}{tenant}.snapshot"
 
 
+def is_usable(file: SnapshotFile) -> bool:
+    """A file that has decayed on its disk must not displace an older, intact one."""
+    with suppress(CommandError, OSError):
+        if file.is_intact():
+            return True
+    warn(f"not counting or deleting {file.path}: it is corrupt or unreadable")
+    return False
+
+
 def prune(latest: SnapshotFile, directory: Path, count: int) -> None:
     """Keep a snapshot that was just verified and published, and its cluster's newest others."""
     assert count >= 1 and latest.cluster_id is not None
@@ -121,7 +130,10 @@ def prune(latest: SnapshotFile, directory: Path, count: int) -> None:
         warn(f"not counting or deleting {better[0].path}{more}: it {advantage(better[0], latest)}")
     others = [file for file in others if file not in better]
     others.sort(key=lambda file: file.saved_at, reverse=True)
-    for file in others[count - 1 :]:
+    missing = count - 1
+    while 0 < missing < len(others):
+        missing -= is_usable(others.pop(0))
+    for file in others[missing:]:
         file.path.unlink(missing_ok=True)
         progress(f"deleted {file.path}")
 
