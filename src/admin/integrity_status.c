@@ -10,8 +10,10 @@
 #include "admin/integrity_status.h"
 
 #include "access/xlog.h"
+#include "admin/verify.h"
 #include "api/api.h"
 #include "api/row_builder.h"
+#include "catalog/pg_proc.h"
 #include "catalog/pg_type.h"
 #include "cluster/damage_log.h"
 #include "common/clock.h"
@@ -21,6 +23,7 @@
 #include "ipc/node_status.h"
 #include "storage/index_check.h"
 #include "storage/integrity.h"
+#include "storage/lmgr.h"
 #include "utils/array.h"
 #include "utils/builtins.h"
 
@@ -34,13 +37,18 @@ STORE_FUNCTION(store_damage_cases);
 /* A peer that waits for the check must hear from it this often. */
 #define TELL_MS		10000
 
+/* The comparison of the history with those of the other members. */
+#define PART_PEERS	(ALL_PARTS + 1)
+
 static const struct
 {
 	const char *name;
-	TablePart	part;
-}			part_names[] = {{"state", PART_STATE}, {"history", PART_HISTORY}, {"log", PART_LOG}};
+	int			part;
+}			part_names[] = {
+	{"state", PART_STATE}, {"history", PART_HISTORY}, {"log", PART_LOG}, {"peers", PART_PEERS}
+};
 
-static TablePart
+static int
 part_by_name(const char *name)
 {
 	for (int i = 0; i < lengthof(part_names); i++)
@@ -51,11 +59,11 @@ part_by_name(const char *name)
 	ereport(ERROR,
 			(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 			 errmsg("unrecognized part \"%s\"", name),
-			 errhint("The parts are \"state\", \"history\" and \"log\".")));
+			 errhint("The parts are \"state\", \"history\", \"log\" and \"peers\".")));
 }
 
 static const char *
-name_of_part(TablePart part)
+name_of_part(int part)
 {
 	int			i = 0;
 
@@ -92,24 +100,44 @@ tell_progress(void *arg)
 	ereport(NOTICE, (errmsg("member \"%s\" is still checking its tables", settings_node_name())));
 }
 
+static void
+put_finding(FunctionCallInfo fcinfo, int part, const char *relation, const char *problem)
+{
+	Row			row = {0};
+
+	row_put_text(&row, name_of_part(part));
+	row_put_text(&row, relation);
+	row_put_text(&row, problem);
+	row_store(fcinfo, &row);
+}
+
+/* Sessions take turns, so that no reader can use up the connections of the other members. */
+static void
+compare_with_peers(FunctionCallInfo fcinfo)
+{
+	const char *problem;
+
+	LockDatabaseObject(ProcedureRelationId, fcinfo->flinfo->fn_oid, 0, ExclusiveLock);
+	problem = verify_own_history();
+	UnlockDatabaseObject(ProcedureRelationId, fcinfo->flinfo->fn_oid, 0, ExclusiveLock);
+	if (problem != NULL)
+		put_finding(fcinfo, PART_PEERS, NULL, problem);
+}
+
 Datum
 store_check_integrity(PG_FUNCTION_ARGS)
 {
 	uint64		told_ms = monotonic_ms();
-	IntegrityCheck check = {parts_argument(fcinfo), NULL, tell_progress, &told_ms};
+	int			parts = parts_argument(fcinfo);
+	IntegrityCheck check = {parts & ALL_PARTS, NULL, tell_progress, &told_ms};
 	List	   *findings;
 
 	InitMaterializedSRF(fcinfo, 0);
 	findings = integrity_check(&check);
 	foreach_ptr(Finding, finding, findings)
-	{
-		Row			row = {0};
-
-		row_put_text(&row, name_of_part(finding->part));
-		row_put_text(&row, finding->relation);
-		row_put_text(&row, finding->message);
-		row_store(fcinfo, &row);
-	}
+		put_finding(fcinfo, finding->part, finding->relation, finding->message);
+	if ((parts & PART_PEERS) != 0 && findings == NIL)
+		compare_with_peers(fcinfo);
 	return (Datum) 0;
 }
 
@@ -172,7 +200,7 @@ integrity_status_problems(void)
 		return NIL;
 	if (!DataChecksumsEnabled())
 		problem_list_add_message(&problems, HEALTH_CHECKSUMS_OFF,
-								 "data checksums are off, so a bad disk can change values unnoticed: stop the server, and run pg_checksums --enable");
+								 "data checksums are off, so a bad disk can change values unnoticed: stop the server, run pg_checksums --enable, start it, and run \"storectl verify\"");
 	if (!index_check_has_amcheck())
 		problem_list_add_message(&problems, HEALTH_AMCHECK_MISSING,
 								 "indexes are not checked: install PostgreSQL's contrib module amcheck");

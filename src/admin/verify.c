@@ -12,6 +12,9 @@
  * and have the same history of it, shows when they are compared; what more than
  * half of those have that could be asked counts as right.
  *
+ * A history has no digest of its own, so only this comparison finds a changed value in it
+ * on a server without data checksums.  A member that is outvoted reports itself as damaged.
+ *
  * A member that does not answer, or whose tables cannot be read, is a row like
  * the others, which says so.
  *
@@ -30,6 +33,7 @@
 #include "common/compat.h"
 #include "funcapi.h"
 #include "ipc/applied_digests.h"
+#include "ipc/check_status.h"
 #include "ipc/damage.h"
 #include "ipc/node_status.h"
 #include "lib/stringinfo.h"
@@ -56,9 +60,15 @@ STORE_FUNCTION(store_raft_digest);
 /* Longest silence of a member that computes; it says how far it is before. */
 #define PATIENCE_MS		60000
 
+/* The same for a command that can do without that member. */
+#define SHORT_PATIENCE_MS	10000
+
 /* From this protocol version on, all members have store.check_integrity(). */
 #define CHECK_VERSION	4
 #define FINDING_QUERY	"(SELECT problem FROM store.check_integrity() LIMIT 1)"
+
+#define HISTORY_OUTVOTED	"its history differs from the majority's"
+#define HISTORY_UNDECIDED	"the members have different histories, and there is no majority"
 
 /* ------------------------------------------------------------------------
  * The tables of this node
@@ -286,10 +296,12 @@ typedef struct Verification
 	NodeStatus *node;
 	uint64		index;
 	uint64		floor;
+	int			patience_ms;
 	bool		is_thorough;	/* the members also run the integrity check */
 	const char *excluded;		/* a member that is not asked, or NULL */
 	uint32		n_verdicts;
 	Verdict		verdicts[RAFT_MAX_MEMBERS];
+	Verdict    *own;			/* among them, or NULL */
 } Verification;
 
 static void
@@ -332,7 +344,7 @@ begin_peer(Verdict *verdict, const Member *member, const Verification *verificat
 	params[1] = psprintf(UINT64_FORMAT, verification->floor);
 	PG_TRY();
 	{
-		verdict->session = peer_open(member->conninfo, PATIENCE_MS, "verify from");
+		verdict->session = peer_open(member->conninfo, verification->patience_ms, "verify from");
 
 		/* When this session is gone, the work over there is of no use. */
 		(void) peer_query(verdict->session, "SET client_connection_check_interval = 2000",
@@ -426,7 +438,6 @@ static void
 ask_members(Verification *verification)
 {
 	const NodeStatus *node = verification->node;
-	Verdict    *own = NULL;
 
 	for (uint32 i = 0; i < node->n_members; i++)
 	{
@@ -442,15 +453,15 @@ ask_members(Verification *verification)
 		verdict->name = member->name;
 		verification->n_verdicts++;
 		if (member->id == node->node_id)
-			own = verdict;
+			verification->own = verdict;
 		else
 			begin_peer(verdict, member, verification);
 	}
-	if (own != NULL)
-		compute_own(own, verification);
+	if (verification->own != NULL)
+		compute_own(verification->own, verification);
 	for (uint32 i = 0; i < verification->n_verdicts; i++)
 	{
-		if (&verification->verdicts[i] != own)
+		if (&verification->verdicts[i] != verification->own)
 			end_peer(&verification->verdicts[i]);
 	}
 }
@@ -468,6 +479,8 @@ close_sessions(Verification *verification)
 static void
 ask_all(Verification *verification)
 {
+	verification->index = pg_atomic_read_u64(&progress->applied_index);
+	verification->floor = pg_atomic_read_u64(&progress->floor);
 	PG_TRY();
 	{
 		ask_members(verification);
@@ -565,9 +578,55 @@ judge(Verification *verification)
 	compare(verification, offsetof(TableDigests, chain),
 			"its applied log entries or their results differ from the majority's",
 			"the members' applied states differ, and there is no majority");
-	compare(verification, offsetof(TableDigests, events),
-			"its history differs from the majority's",
-			"the members have different histories, and there is no majority");
+	compare(verification, offsetof(TableDigests, events), HISTORY_OUTVOTED, HISTORY_UNDECIDED);
+}
+
+/*
+ * Tell whether a majority of all members have applied the same entries as this one, and agree on
+ * another history.  With other entries it could be one side of a fork, which is not damage.
+ */
+static bool
+is_outvoted(const Verification *verification, const Verdict *verdict)
+{
+	Size		field = offsetof(TableDigests, events);
+
+	for (uint32 i = 0; i < verification->n_verdicts && has_value(verdict, field); i++)
+	{
+		const Verdict *other = &verification->verdicts[i];
+
+		if (has_value(other, field) && other->digests.chain == verdict->digests.chain &&
+			other->digests.events != verdict->digests.events &&
+			2 * count_equal(verification, field, other->digests.events) >
+			verification->node->n_members)
+			return true;
+	}
+	return false;
+}
+
+/* Release 0.3 could corrupt a history, and an upgrade must not stop the member for that. */
+static void
+report_outvoted(void)
+{
+	if (check_status_is_proven())
+		damage_report(DAMAGE_DATA, HISTORY_OUTVOTED);
+}
+
+/* Let an outvoted member repeat the comparison.  Only its own finding can stop it. */
+static void
+alert_peer(const Verification *verification, Verdict *verdict)
+{
+	MemoryContext caller = CurrentMemoryContext;
+
+	PG_TRY();
+	{
+		(void) peer_call(cluster_find(verification->node, 0, verdict->name)->member.conninfo,
+						 PATIENCE_MS, "SELECT FROM store.check_integrity('{peers}')", 0, NULL);
+	}
+	PG_CATCH();
+	{
+		catch_problem(verdict, caller);
+	}
+	PG_END_TRY();
 }
 
 static void
@@ -596,13 +655,36 @@ static void
 verify(Verification *verification)
 {
 	verification->node = cluster_await_running();
+	verification->patience_ms = PATIENCE_MS;
 	if (!verification->node->detached)
 		(void) api_barrier();
-	verification->index = pg_atomic_read_u64(&progress->applied_index);
-	verification->floor = pg_atomic_read_u64(&progress->floor);
-
 	ask_all(verification);
 	judge(verification);
+}
+
+const char *
+verify_own_history(void)
+{
+	Verification *verification = palloc0(sizeof(Verification));
+	Verdict    *own;
+
+	verification->node = status_copy();
+	verification->patience_ms = SHORT_PATIENCE_MS;
+	if (!status_is_active() || verification->node->n_members < 2)
+		return NULL;
+	ask_all(verification);
+	own = verification->own;
+	if (own == NULL || !own->answered)
+		return NULL;
+	if (is_outvoted(verification, own))
+		report_outvoted();
+
+	/* A member that has applied other entries has no say. */
+	for (uint32 i = 0; i < verification->n_verdicts; i++)
+		verification->verdicts[i].answered &=
+			verification->verdicts[i].digests.chain == own->digests.chain;
+	compare(verification, offsetof(TableDigests, events), HISTORY_OUTVOTED, HISTORY_UNDECIDED);
+	return own->problem.len > 0 ? own->problem.data : NULL;
 }
 
 uint32
@@ -638,10 +720,15 @@ store_verify(PG_FUNCTION_ARGS)
 	verify(verification);
 	for (uint32 i = 0; i < verification->n_verdicts; i++)
 	{
-		if (verification->node->detached && verification->verdicts[i].answered)
-			add_problem(&verification->verdicts[i],
-						problem_list_message(api_problems(status_copy_with_problems())));
-		put_verdict(fcinfo, verification, &verification->verdicts[i]);
+		Verdict    *verdict = &verification->verdicts[i];
+
+		if (verification->node->detached && verdict->answered)
+			add_problem(verdict, problem_list_message(api_problems(status_copy_with_problems())));
+		if (is_outvoted(verification, verdict) && verdict == verification->own)
+			report_outvoted();
+		else if (is_outvoted(verification, verdict) && status_version() >= CHECK_VERSION)
+			alert_peer(verification, verdict);
+		put_verdict(fcinfo, verification, verdict);
 	}
 	return (Datum) 0;
 }

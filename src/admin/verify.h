@@ -19,4 +19,10 @@
  */
 extern uint32 verify_count_sound_voters(const char *excluded, StringInfo problems);
 
+/*
+ * Compare this member's history with those of the members that answer, and return the problem
+ * unless most of them agree with it.  If a majority of all members disagrees, this reports damage.
+ */
+extern const char *verify_own_history(void);
+
 #endif							/* STORE_VERIFY_H */

@@ -199,7 +199,7 @@ state_machine_loss(const AppliedPosition *position, uint64 last_event)
 	if (table_query_number("SELECT 1::pg_catalog.int8 FROM store.resources"
 						   " UNION ALL SELECT 1 FROM store.keys LIMIT 1") == 0 &&
 		position->digest != state_machine_auxiliary_digest(SnapshotSelf))
-		return "table \"store.resources\" has lost its rows";
+		return "table \"store.resources\" or \"store.keys\" has lost its rows";
 	if (last_event == 0 &&
 		table_query_number("SELECT max(resource_version) FROM store.resources") > (int64) position->floor)
 		return "table \"store.events\" has lost its rows";

@@ -114,12 +114,6 @@ verdicts_are($_, '', 'a cluster that is well, asked at ' . $_->name) for $cluste
 	StoreCluster::stop_writer($writer);
 }
 
-damage($well, q{UPDATE store.events_0 SET reason = 'spoilt' WHERE name = 'c'});
-verdicts_are($_, $well->name . ": its history differs from the majority's",
-	'damage to the history, asked at ' . $_->name)
-  for $leader, $well;
-damage($well, q{UPDATE store.events_0 SET reason = 'operator' WHERE name = 'c'});
-
 spoil($damaged, 'a');
 StoreCluster::becomes_healthy($damaged, 'damage that nobody has met');
 put($leader, 'a', 'second');

@@ -28,6 +28,9 @@ Result = TypeVar("Result")
 # The parts of store.check_integrity().
 STATE = ("state",)
 STATE_AND_HISTORY = ("state", "history")
+# Without data checksums, only the other members can show that a past value has changed.
+PEERS = ("peers",)
+PAST_STATES = STATE_AND_HISTORY + PEERS
 
 # Damage, and what a reader gets when its member is removed and emptied for a repair.
 MEMBER_SQLSTATES = ("XX", "58", "55000", "57014", "40P01")
@@ -98,7 +101,7 @@ def concerns_member(error: Exception) -> bool:
 def on_any_member(options: Namespace, work: Callable[[Session], Result]) -> Result:
     """Repeat some work on the other members if one fails.  It must not write to the store."""
     sessions = connections(options)
-    session = next(sessions)
+    session = first = next(sessions)
     while True:
         try:
             return work(session)
@@ -107,6 +110,8 @@ def on_any_member(options: Namespace, work: Callable[[Session], Result]) -> Resu
                 raise
             session.connection.close()  # its locks would delay the repair
             if (other := next(sessions, None)) is None:
+                if session is not first:
+                    warn('no other member serves; "storectl status" shows what to do')
                 raise
             warn(f"{describe(error)}\nTrying {name_of(other)} instead.")
             session = other

@@ -15,7 +15,7 @@ from psycopg2.extensions import make_dsn, parse_dsn
 
 from storectl.cluster.discovery import Node, Probe
 from storectl.cluster.member_list import SEED, Address
-from storectl.cluster.member_state import DAMAGED, FORKED, GRANTS_DIFFER, Phase
+from storectl.cluster.member_state import DAMAGED, FORKED, GRANTS_DIFFER, MemberState, Phase
 from storectl.cluster.operations import Operation
 from storectl.cluster.ping import Cause
 from storectl.cluster.survey import Survey
@@ -31,7 +31,7 @@ SAFEGUARDS = {
     "checksums_off": (
         "has no data checksums",
         'On one member at a time, stop the server, run "pg_checksums --enable" on its data'
-        " directory, and start it again.",
+        ' directory, and start it again. Then run "storectl verify".',
     ),
     "old_history_damaged": (
         "has a history that release 0.3 has corrupted",
@@ -47,7 +47,7 @@ KINDS = {
     "certificate": ("certificate_expired", "certificate_expiring"),
     "fork": ("history_forked",),
     "grants": ("grants_differ",),
-    "integrity": (*SAFEGUARDS, *DAMAGED, "damage_recurs", "repairing"),
+    "integrity": (*SAFEGUARDS, *DAMAGED, "damage_recurs", "repair_waiting", "repairing"),
     "member list": ("directory_outdated", "member_list_outdated"),
     "mirror": ("mirror_stalled",),
     "missing voter": (
@@ -87,6 +87,14 @@ class Place:
 
 def quoted(names: list[str]) -> str:
     return ", ".join(f'"{name}"' for name in sorted(names))
+
+
+def repair_finding(name: str, state: MemberState) -> Finding:
+    if state.problem("repair_waiting") and not state.problem("repairing"):
+        advice = 'If this lasts, run "storectl verify", and see "Damaged members" in the manual.'
+        return Finding(name, "repair_waiting", f'"{name}" waits for its repair', advice=advice)
+    advice = "Wait for it, and check its disk. store.damage_log has the evidence."
+    return Finding(name, "repairing", f'"{name}" repairs itself', advice=advice)
 
 
 class Commands:
@@ -390,8 +398,7 @@ class Diagnosis:
                 peer is not node and peer.name == name for peer in self.peers
             )
             if node.state.is_repairing and not is_foreign:
-                advice = "Wait for it, and check its disk. store.damage_log has the evidence."
-                yield Finding(name, "repairing", f'"{name}" repairs itself', advice=advice)
+                yield repair_finding(name, node.state)
             elif node in self.peers and member and member["node_id"] == node.state.node_id:
                 if member["role"] != "voter":
                     advice = "It becomes a voter when it has caught up; see store.progress_copy."

@@ -75,7 +75,7 @@ def admit(source: Session, target: Session, timeout: float, *, discard: bool) ->
     elif discard:
         # The target may have the last sound copy, which is gone before the source's is read.
         if target.cluster_id():
-            integrity.require(source, integrity.STATE_AND_HISTORY)
+            integrity.require(source, integrity.PAST_STATES)
         stop_other_cluster(source, target)
     progress(f'copying roles and grants to "{name}"')
     with target.transaction():

@@ -282,7 +282,7 @@ def warn_of_writers(live: Object) -> None:
 def find_past(
     session: Session, cluster: Cluster | None, options: Namespace
 ) -> tuple[Session, Target, str, int, Object]:
-    with integrity.checked(session, integrity.STATE_AND_HISTORY):
+    with integrity.checked(session, integrity.PAST_STATES):
         target = resolve_target(session, options)
         origins = shared.live_origins(session, target, options)
         origin = shared.choose_origin(session, cluster, target, origins, options)

@@ -148,6 +148,8 @@ def save_from(session: Session, options: Namespace, path: Path) -> SnapshotFile:
         # A server of release 0.2 does not name its cluster in the file.
         new = replace(file, cluster_id=file.cluster_id or session.cluster_id())
         check_cluster(options, new)
+        if options.history:
+            integrity.require(session, integrity.PEERS)
         saved = replace(file, path=path / backup_files.dated_name(file) if is_dated else path)
         backup_files.publish(new, saved.path)
     return saved

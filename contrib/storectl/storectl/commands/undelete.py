@@ -212,7 +212,7 @@ def write(session: Session, origin: str, plan: list[State], options: Namespace) 
 
 
 def prepare(session: Session, cluster: Cluster | None, options: Namespace) -> Prepared:
-    with integrity.checked(session, integrity.STATE_AND_HISTORY):
+    with integrity.checked(session, integrity.PAST_STATES):
         target = resolve_target(session, options)
         warn_of_missing_zone(session, options.at)
         filters = rules.Filters(HistoryCatalog(session), options)

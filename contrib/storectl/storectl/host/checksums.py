@@ -62,7 +62,7 @@ def enable(server: Server) -> None:
                 "data checksums are off, so a bad disk can change values unnoticed. They were not"
                 f" enabled, because the server {reason}.\nTo enable them, stop the server, run"
                 f' "{" ".join(map(str, command))}" as its owner, and start it again.'
-                " Do the same on its standbys."
+                ' Do the same on its standbys. Then run "storectl verify".'
             )
             return
         progress("enabling data checksums")

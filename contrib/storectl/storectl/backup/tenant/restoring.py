@@ -290,7 +290,7 @@ def prepare(
 ) -> tuple[Session, SnapshotFile, Scope, Plan]:
     """A key that is missing from the past would be deleted, so the member must be sound."""
     prefix: bytes = options.prefix
-    with integrity.checked(session, integrity.STATE_AND_HISTORY if options.at else integrity.STATE):
+    with integrity.checked(session, integrity.PAST_STATES if options.at else integrity.STATE):
         scope = Scope(prefix) if options.file else spool_past(session, options, path)
         file = SnapshotFile.verify(path)
         if not prefix.startswith(file.prefix or b""):

@@ -47,6 +47,7 @@ class Replica:
     data: writes.Writes = field(default_factory=writes.Writes)
     corruption: str | None = None  # why its tables do not hold the writes that it has applied
     bad_indexes: list[str] = field(default_factory=list)  # if they are all of the corruption
+    has_only_bad_history: bool = False
 
     @property
     def cluster_id(self) -> str | None:
@@ -164,6 +165,9 @@ def find_corruption(node: Replica, timeout: float) -> str | None:
             if node.state.has_codes:
                 problem = integrity.find_damage(node.session, integrity.STATE_AND_HISTORY)
                 node.bad_indexes = integrity.find_damaged_indexes(node.session) if problem else []
+                node.has_only_bad_history = bool(
+                    problem and not integrity.find_damage(node.session, integrity.STATE)
+                )
             elif not old_releases.tables_are_intact(node.session, node.state.phase):
                 problem = "its tables do not match its applied log entries"
         except psycopg2.Error as error:

@@ -125,6 +125,12 @@ def choose(found: Inventory, candidates: list[Replica]) -> Replica:
     sound = [node for node in candidates if not node.corruption]
     if mendable := [node for node in candidates if node.bad_indexes]:
         hint = "\n".join(map(describe_mending, mendable))
+    elif not sound and (whole := [node for node in candidates if node.has_only_bad_history]):
+        best = max(whole, key=rank).name
+        hint = (
+            f'Only the history of "{best}" is corrupt. To keep its objects and keys, and'
+            f' discard the history, use "--from {best}".'
+        )
     elif not sound:
         hint = "Restore a backup, or name the member whose remains you want to keep with --from."
     elif len(sound) < len(candidates):
