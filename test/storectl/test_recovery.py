@@ -244,8 +244,10 @@ class Damage(unittest.TestCase):
         return repairs(survey_of(answer("a", leader="a", role="leader"), answer("b"), damaged))
 
     def test_repairing_member_is_left_alone(self):
-        for codes in ["data_damaged"], ["log_damaged"], ["fenced", "repair_waiting"], ["repairing"]:
+        for codes in ["data_damaged"], ["log_damaged"], ["repairing"]:
             self.assertEqual(self.advice_for(*codes), {"repairing": (None, ANY)})
+        waiting = self.advice_for("fenced", "repair_waiting")
+        self.assertEqual(waiting, {"repair_waiting": (None, ANY)})
 
     def test_other_members_are_rebuilt(self):
         rebuild = {"member_not_voting": ("storectl member replace c", ANY)}

@@ -97,7 +97,8 @@ my $INTACT = 'SELECT count(*) = 0 FROM store.check_integrity()';
 my $UNGUARDED = 'SET session_replication_role = replica; SET allow_system_table_mods = on';
 is(sql($_, $INTACT), 't', $_->name . ' has intact tables') for $one, $copy;
 sql($copy, "$UNGUARDED; CREATE TABLE kept AS TABLE store.resources; DELETE FROM store.resources");
-is(sql($copy, $INTACT), 'f', 'a detached member notices a missing row');
+is(sql($copy, 'SELECT part FROM store.check_integrity()'),
+	'state', 'a detached member notices a missing row');
 sql($copy, "$UNGUARDED; INSERT INTO store.resources TABLE kept");
 
 # These sentences are a stored format, here as releases 0.3 and 0.4 write them.
