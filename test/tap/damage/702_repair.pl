@@ -106,5 +106,9 @@ while_stopped('a', sub { truncate $file, 0 or die "truncate: $!" });
 ok(await('a', 'SELECT repairs = 2 AND NOT damaged FROM store.integrity'),
 	'a node that has not joined is repaired too');
 is(sql('a', 'SELECT count(*) FROM store.check_integrity()'), 0, 'its tables are intact again');
+sql('a', 'CHECKPOINT');
+flip_bit(file_of('a', 'store.keys_pkey'), 0);
+is(sql('a', 'SELECT relation FROM store.check_integrity()'), 'keys_pkey', 'a session finds more');
+ok(await('a', 'SELECT repairs = 3 AND NOT damaged FROM store.integrity'), 'which is repaired');
 
 done_testing();
