@@ -15,7 +15,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#define REPLACE_LIMIT_MS	150000
+#define REPLACE_LIMIT_MS	300000
 #define HOLD_ALL_LIMIT_MS	4000
 
 static pthread_mutex_t held[MAX_NODES] = {
@@ -342,6 +342,18 @@ tell(int node, const char *sql)
 	return number;
 }
 
+/* Tell whether a node is in this state of store.member_state(), under a new member ID. */
+static bool
+has_returned(int node, int64_t former_id, const char *state)
+{
+	char		sql[200];
+
+	snprintf(sql, sizeof(sql),
+			 "SELECT 1 FROM store.member_state() WHERE node_id > %lld AND state = '%s'",
+			 (long long) former_id, state);
+	return tell(node, sql) == 1;
+}
+
 /*
  * Take a member out, make its store anew, and let it join.  What was begun is
  * gone through with, or else clients would meet half a node.
@@ -350,9 +362,12 @@ static bool
 replace(int node, const char *name, int helper, const char *address)
 {
 	int64_t		limit = now_ms() + REPLACE_LIMIT_MS;
+	int64_t		id = tell(node, "SELECT node_id FROM store.status");
 	char		remove_sql[200];
 	char		join_sql[400];
 
+	if (id <= 0)
+		return false;
 	snprintf(remove_sql, sizeof(remove_sql),
 			 "SELECT 1 FROM (SELECT store.remove_member('%s')) r", name);
 	snprintf(join_sql, sizeof(join_sql),
@@ -363,7 +378,10 @@ replace(int node, const char *name, int helper, const char *address)
 	(void) tell(helper, remove_sql);
 	while (now_ms() < limit)
 	{
-		if (tell(node, join_sql) == 1)
+		/* A call that has timed out may have joined, and another would start from the beginning. */
+		bool		is_joining = has_returned(node, id, "joining");
+
+		if (has_returned(node, id, "active") || (!is_joining && tell(node, join_sql) == 1))
 			return true;
 		usleep(200 * 1000);
 	}
