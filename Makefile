@@ -43,8 +43,9 @@ RAFT_CFLAGS = -std=c11 $(RAFT_WARNINGS) -O2 -g -fPIC -fvisibility=hidden \
 
 # sql_tests/sql has the scripts, expected/ what they should print.  They run in
 # the database "postgres" of a private server that preloads store.  "verify" reads all tables some
-# 30 times, so it runs while they are small.
-REGRESS_FIRST = setup verify
+# 30 times, so it runs while they are small.  It compacts the history, whose rows disappear some
+# seconds later, so the two tests that read all of those rows come before it.
+REGRESS_FIRST = setup crud guard verify
 REGRESS = $(REGRESS_FIRST) \
 	$(filter-out $(REGRESS_FIRST),$(sort $(notdir $(basename $(wildcard sql_tests/sql/*.sql)))))
 REGRESS_OPTS = --inputdir=sql_tests --use-existing

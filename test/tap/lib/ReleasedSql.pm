@@ -119,7 +119,8 @@ sub run_sql_tests
 	my $work = "$PostgreSQL::Test::Utils::tmp_check/released_${release}_$objects";
 	my %files = $objects eq 'old' ? ('store.control' => slurp_file("$sources/store.control")) : ();
 	my @names = map { basename($_, '.sql') } glob "$sources/sql_tests/sql/*.sql";
-	my @tests = uniq((grep { /^(?:setup|verify)$/ } @names), @names);    # as in the Makefile
+	my @first = grep { -e "$sources/sql_tests/sql/$_.sql" } qw(setup crud guard verify);
+	my @tests = uniq(@first, @names);    # as in the Makefile
 	my $node = StoreCluster->server("regress_${release}_$objects",
 		install_path => Installation::make(files => \%files),
 		conf => "cluster_name = 'node1'\nautovacuum = off\nwal_level = replica\n");
