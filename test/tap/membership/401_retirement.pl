@@ -81,7 +81,19 @@ ok(put($two, 'resumed'), 'keep_identity() undoes detach()');
 	$clone->stop;
 }
 
-# From the saved disks, all members write, and two go back again.  Returns the term of that write.
+# A follower hears from another only after a write, and misses that if their link was not up yet.
+sub has_heard
+{
+	my ($listener, $node) = @_;
+	my $start = $node->safe_psql('postgres', 'SELECT start FROM store.raft_state');
+	my $query = "SELECT true FROM store.raft_starts WHERE start = $start";
+
+	local $PostgreSQL::Test::Utils::timeout_default = 5;
+	return $listener->poll_query_until('postgres', $query);
+}
+
+# From the saved disks, all members write, and two go back again.  Returns the term of that write,
+# or 0 if this must be repeated.
 sub write_and_go_back
 {
 	my ($name) = @_;
@@ -92,14 +104,8 @@ sub write_and_go_back
 	succeed($one, 'SELECT store.barrier()');
 	$three->start;
 	put($three, "$name-on-c");
-	for my $node ($one, $two)
-	{
-		my $start = $node->safe_psql('postgres', 'SELECT start FROM store.raft_state');
-
-		$three->poll_query_until('postgres',
-			"SELECT true FROM store.raft_starts WHERE start = $start");
-	}
-	my $term = $cluster->status($three, 'term');
+	my $has_heard_both = 2 == grep { has_heard($three, $_) } $one, $two;
+	my $term = $has_heard_both ? $cluster->status($three, 'term') : 0;
 
 	$_->stop for $three, $one, $two;
 	go_back_in_place($_->basedir . "/$name", $_) for $one, $two;
