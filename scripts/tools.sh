@@ -273,7 +273,7 @@ borrow_test_packages()
 provide_test_tools()
 {
 	local status=0
-	local -a writable=("$STORE_CACHE"/{borrowed,ccache,go,ports,releases,work})
+	local -a writable=("$STORE_CACHE"/{borrowed,ccache,go,ports,releases,workshops})
 
 	ensure_packages ca-certificates ccache git locales openssl python3-cryptography \
 		python3-urllib3 python3-venv systemd
