@@ -47,7 +47,7 @@ DAMAGED_INDEXES = """
     FROM store.check_integrity() LEFT JOIN pg_class AS c ON relname = relation
         AND relnamespace = 'store'::regnamespace AND relkind = 'i' AND part <> 'log'
 """
-HINT = '"storectl status" shows which members are sound, and how to repair the others.'
+HINT = '"storectl verify" shows which members are sound, and "storectl status" what to do next.'
 
 
 def find_damage(session: Session, parts: Sequence[str]) -> str | None:
