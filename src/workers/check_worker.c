@@ -53,6 +53,16 @@ is_unjoined(void)
 	return standing_published() == STANDING_UNJOINED;
 }
 
+/* A suspicion must not wait for the raft worker, because damage can make that fail at each start. */
+static bool
+is_suspected_member(const CheckSchedule *schedule)
+{
+	Standing	standing = standing_published();
+
+	return (check_status_is_requested() || (schedule->is_running && schedule->is_urgent)) &&
+		(standing == STANDING_JOINED || standing == STANDING_CATCHING_UP) && !status_is_detached();
+}
+
 static bool
 is_urgent_pass_due(const CheckSchedule *schedule, uint64 now_ms)
 {
@@ -68,7 +78,8 @@ due_ms(const CheckSchedule *schedule, uint64 now_ms, uint64 spare_ms)
 	uint64		due = schedule->rested_ms - Min(schedule->rested_ms, credit_ms);
 
 	if (damage_is_reported(DAMAGE_DATA) ||
-		!(status_is_active() || is_unjoined() || pg_atomic_read_u32(&progress->may_need_repair)))
+		!(status_is_active() || is_unjoined() || is_suspected_member(schedule) ||
+		  pg_atomic_read_u32(&progress->may_need_repair)))
 		return NEVER;
 	if (is_urgent_pass_due(schedule, now_ms) || (schedule->is_running && schedule->is_urgent))
 		return schedule->retry_ms;
