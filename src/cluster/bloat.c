@@ -10,6 +10,9 @@
  * because one old transaction ID is the xmin of every new snapshot.  Table growth
  * would count inserts.
  *
+ * A transaction ID in another database retains rows only while snapshots in this one reflect
+ * it.  So no holder is charged with more than the dead rows that the statistics still count.
+ *
  * Only sessions are stopped.  Rolling back a prepared transaction or dropping a slot
  * loses data, so that is left to the operator.
  *
@@ -25,6 +28,7 @@
 #include "common/clock.h"
 #include "executor/spi.h"
 #include "ipc/worker.h"
+#include "pgstat.h"
 #include "storage/table_writer.h"
 #include "utils/builtins.h"
 #include "utils/memutils.h"
@@ -57,6 +61,13 @@
 	"  0, true" \
 	" FROM pg_replication_slots WHERE xmin IS NOT NULL" \
 	" ORDER BY 4"
+
+/* VACUUM sets n_dead_tup to the rows that it could not remove. */
+#define DEAD_BYTES_QUERY \
+	"SELECT coalesce(sum(pg_relation_size(relid)::numeric * dead / (dead + live)), 0)::bigint" \
+	" FROM pg_class, unnest(ARRAY[oid, reltoastrelid]) AS relid," \
+	"  pg_stat_get_dead_tuples(relid) AS dead, pg_stat_get_live_tuples(relid) AS live" \
+	" WHERE relnamespace = 'store'::regnamespace AND relkind = 'r' AND dead > 0"
 
 typedef struct Holder
 {
@@ -103,6 +114,22 @@ query_holders(void)
 		elog(ERROR, "could not look for long transactions");
 }
 
+/* Estimate the dead rows that exist, unless no holder can have a charge that matters. */
+static uint64
+measure_dead_bytes(uint64 limit)
+{
+	bool		matters = false;
+	bool		isnull;
+
+	for (uint64 i = 0; i < n_holders; i++)
+		matters |= checked_bytes - holders[i].first_bytes > Min(limit / 2, REPORT_BYTES);
+	if (!matters || !pgstat_track_counts)
+		return PG_UINT64_MAX;
+	if (SPI_execute(DEAD_BYTES_QUERY, true, 1) != SPI_OK_SELECT)
+		elog(ERROR, "could not count the dead rows");
+	return DatumGetInt64(SPI_getbinval(SPI_tuptable->vals[0], SPI_tuptable->tupdesc, 1, &isnull));
+}
+
 static char *
 column(uint64 row, int number)
 {
@@ -119,9 +146,8 @@ describe(uint64 row, uint64 bytes, uint64 age_ms)
 }
 
 static void
-charge_holders(void)
+charge_holders(uint64 limit, uint64 existing)
 {
-	uint64		limit = store_max_bloat < 0 ? PG_UINT64_MAX : (uint64) store_max_bloat * 1024;
 	Holder	   *found = MemoryContextAlloc(TopMemoryContext, SPI_processed * sizeof(Holder));
 	Problem    *problem = NULL;
 	uint64		worst = 0;
@@ -130,7 +156,7 @@ charge_holders(void)
 	for (uint64 i = 0; i < SPI_processed; i++)
 	{
 		Holder		holder = find_holder(column(i, 1));
-		uint64		bytes = checked_bytes - holder.first_bytes;
+		uint64		bytes = Min(checked_bytes - holder.first_bytes, existing);
 		uint64		age_ms = checked_ms - holder.first_ms;
 
 		/* The delay spares sessions that have only waited for one huge deletion. */
@@ -146,7 +172,7 @@ charge_holders(void)
 			worst = bytes;
 			problem = problem_make(HEALTH_VACUUM_BLOCKED, describe(i, bytes, age_ms));
 		}
-		is_watching = is_watching || bytes > 0;
+		is_watching = is_watching || checked_bytes > holder.first_bytes;
 		found[i] = holder;
 	}
 	status_publish_problem(PROBLEM_BLOAT, problem);
@@ -169,14 +195,18 @@ bloat_sleep_ms(void)
 void
 bloat_tend(void)
 {
+	uint64		limit = store_max_bloat < 0 ? PG_UINT64_MAX : (uint64) store_max_bloat * 1024;
+	uint64		existing;
+
 	if (bloat_sleep_ms() != 0)
 		return;
 	checked_ms = monotonic_ms();
 	checked_bytes = table_writer_dead_bytes();
 	worker_begin("looking for long transactions");
 	SPI_connect();
+	existing = measure_dead_bytes(limit);
 	query_holders();
-	charge_holders();
+	charge_holders(limit, existing);
 	SPI_finish();
 	worker_commit();
 }
