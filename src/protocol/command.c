@@ -456,7 +456,8 @@ check_part(const Command *txn, const Command *part, uint32 number)
 	if (part->version != txn->version)
 		return "part of another version than its transaction";
 	if (is_compare != (number < txn->parts.n_compares) ||
-		(!is_compare && (!has_key(part->op) || part->op == COMMAND_UPDATE)))
+		(!is_compare && !has_key(part->op)) ||
+		(part->op == COMMAND_UPDATE && txn->version < TXN_UPDATE_VERSION))
 		return "unexpected operation in transaction";
 	if (part->reason != 0 || part->time != 0 ||
 		part->request.origin != 0 || part->request.sequence != 0 || part->request.slot != 0)
@@ -474,6 +475,7 @@ take_parts(const char *data, const char *position, const char *end,
 	TxnParts   *parts = &txn->parts;
 	uint32		counts[4];
 	uint64		n_parts;
+	bool		is_large = txn->version >= LARGE_TXN_VERSION;
 	const char *problem = take_padding(data, &position, end, MAXIMUM_ALIGNOF);
 
 	if (problem)
@@ -488,7 +490,8 @@ take_parts(const char *data, const char *position, const char *end,
 	parts->length = end - position;
 	parts->data = position;
 	n_parts = (uint64) counts[0] + counts[1] + counts[2];
-	if (n_parts > TXN_MAX_PARTS || parts_length > TXN_MAX_BYTES || counts[3] != 0)
+	if (n_parts > (is_large ? LARGE_TXN_MAX_PARTS : TXN_MAX_PARTS) ||
+		parts_length > (is_large ? LARGE_TXN_MAX_BYTES : TXN_MAX_BYTES) || counts[3] != 0)
 		return "transaction is too large";
 
 	for (uint32 i = 0; i < n_parts; i++)

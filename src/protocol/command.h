@@ -156,6 +156,14 @@ typedef struct TxnParts
 #define TXN_MAX_PARTS	1024
 #define TXN_MAX_BYTES	(STORE_MAX_OBJECT_KB * 1024)
 
+/* The same since version 4.  Only store.writable_resources makes use of them. */
+#define LARGE_TXN_VERSION	4
+#define LARGE_TXN_MAX_PARTS	16384
+#define LARGE_TXN_MAX_BYTES	ETCD_LARGEST_REQUEST
+
+/* Since this version, an operation can be an update.  It is the only way to just clear a TTL. */
+#define TXN_UPDATE_VERSION	4
+
 typedef struct Command
 {
 	uint8		version;		/* the cluster's, when it was proposed */

@@ -19,6 +19,7 @@
 
 #include <math.h>
 
+#include "common/hashfn.h"
 #include "common/int.h"
 #include "resource/json_patch.h"
 #include "lib/stringinfo.h"
@@ -736,4 +737,19 @@ key_equals(const ResourceKey *a, const ResourceKey *b)
 		strcmp(a->kind, b->kind) == 0 &&
 		strcmp(a->version, b->version) == 0 &&
 		strcmp(a->api_group, b->api_group) == 0;
+}
+
+uint64
+key_hash(const ResourceKey *key, uint64 seed)
+{
+	const char *parts[] = {key->api_group, key->version, key->kind, key->namespace, key->name};
+	uint64		hash = seed;
+
+	for (int i = 0; i < lengthof(parts); i++)
+	{
+		const char *part = parts[i] ? parts[i] : "";
+
+		hash = hash_bytes_extended((const unsigned char *) part, (int) strlen(part), hash);
+	}
+	return hash;
 }

@@ -164,4 +164,7 @@ extern char *key_display(const ResourceKey *key);
 
 extern bool key_equals(const ResourceKey *a, const ResourceKey *b);
 
+/* Hash a key for a table in memory.  The value may differ between members. */
+extern uint64 key_hash(const ResourceKey *key, uint64 seed);
+
 #endif							/* STORE_RESOURCE_H */

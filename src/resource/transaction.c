@@ -8,16 +8,21 @@
  * is stored.  Nothing is written meanwhile, so a refusal, which refuses the
  * whole transaction, has nothing to undo.
  *
- * The changes so far are looked through from the last one back: there are at
- * most TXN_MAX_PARTS of them, and nearly all keys differ early.
+ * The changes so far are found by a hash of their key.  Its seed is the log index, so
+ * that a client cannot prepare keys that collide.  No result depends on it.
  *
  *-------------------------------------------------------------------------
  */
 #include "postgres.h"
 
+#include "port/pg_bitutils.h"
 #include "resource/resource.h"
 #include "resource/transaction.h"
 #include "resource/work.h"
+
+/* Each operation beyond TXN_MAX_PARTS adds the price of a small object to the budget. */
+#define PART_STEPS	80000
+#define PART_BYTES	8192
 
 typedef struct Evaluation
 {
@@ -27,6 +32,8 @@ typedef struct Evaluation
 	TxnLookup	lookup;
 	TxnChange  *changes;
 	int			n_changes;
+	TxnChange **newest;			/* of each key, with linear probing */
+	uint32		n_slots;		/* a power of 2, above the number of operations */
 } Evaluation;
 
 static bool
@@ -39,17 +46,26 @@ compare_holds(const Command *compare, bool exists, const StoredObject *stored)
 	return exists && memcmp(compare->uid.data, stored->uid.data, UUID_LEN) == 0;
 }
 
+static TxnChange **
+find_slot(const Evaluation *evaluation, const ResourceKey *key)
+{
+	for (uint64 i = key_hash(key, evaluation->index);; i++)
+	{
+		TxnChange **slot = &evaluation->newest[i % evaluation->n_slots];
+
+		if (*slot == NULL || key_equals(&(*slot)->command.key, key))
+			return slot;
+	}
+}
+
 /* Return the resource as the operations so far have left it. */
 static bool
 find_current(Evaluation *evaluation, const ResourceKey *key, StoredObject *current)
 {
-	for (int i = evaluation->n_changes - 1; i >= 0; i--)
-	{
-		const TxnChange *change = &evaluation->changes[i];
+	const TxnChange *change = *find_slot(evaluation, key);
 
-		if (change->outcome.event == EVENT_NONE ||
-			!key_equals(&change->command.key, key))
-			continue;
+	if (change != NULL)
+	{
 		*current = change->outcome.after;
 		return change->outcome.event != EVENT_DELETED;
 	}
@@ -98,6 +114,8 @@ perform(Evaluation *evaluation, const Command *part, const char *branch, Outcome
 	}
 	if (change->outcome.after.object != NULL)
 		work_make(VARSIZE(change->outcome.after.object));	/* its copy in the results */
+	if (change->outcome.event != EVENT_NONE)
+		*find_slot(evaluation, &part->key) = change;
 	evaluation->n_changes++;
 	return true;
 }
@@ -128,9 +146,9 @@ make_results(const Evaluation *evaluation)
 	return value_close(&array, 0);
 }
 
-TxnChange *
-txn_apply(const Command *txn, int64 index, const pg_uuid_t *cluster_id,
-		  TxnLookup lookup, Outcome *outcome, int *n_changes)
+static TxnChange *
+evaluate(const Command *txn, uint32 n_most, int64 index, const pg_uuid_t *cluster_id,
+		 TxnLookup lookup, Outcome *outcome, int *n_changes)
 {
 	Evaluation	evaluation = {txn, index, cluster_id, lookup};
 	const TxnParts *parts = &txn->parts;
@@ -138,10 +156,10 @@ txn_apply(const Command *txn, int64 index, const pg_uuid_t *cluster_id,
 	Command		part;
 	bool		succeeded = true;
 
-	work_begin();
 	*n_changes = 0;
-	evaluation.changes = palloc(sizeof(TxnChange) *
-								Max(Max(parts->n_success, parts->n_failure), 1));
+	evaluation.changes = palloc(sizeof(TxnChange) * n_most);
+	evaluation.n_slots = pg_nextpower2_32(2 * n_most);
+	evaluation.newest = palloc0(sizeof(TxnChange *) * evaluation.n_slots);
 	for (uint32 i = 0; i < parts->n_compares && txn_next(txn, &position, &part); i++)
 	{
 		StoredObject stored;
@@ -164,4 +182,21 @@ txn_apply(const Command *txn, int64 index, const pg_uuid_t *cluster_id,
 	outcome->results = make_results(&evaluation);
 	*n_changes = evaluation.n_changes;
 	return evaluation.changes;
+}
+
+TxnChange *
+txn_apply(const Command *txn, int64 index, const pg_uuid_t *cluster_id,
+		  TxnLookup lookup, Outcome *outcome, int *n_changes)
+{
+	uint32		n_most = Max(Max(txn->parts.n_success, txn->parts.n_failure), 1);
+	int64		n_extra = Max((int64) n_most - TXN_MAX_PARTS, 0);
+	TxnChange  *changes;
+
+	work_begin();
+	work.steps -= n_extra * PART_STEPS;
+	work.bytes -= n_extra * PART_BYTES;
+	changes = evaluate(txn, n_most, index, cluster_id, lookup, outcome, n_changes);
+	work.steps += n_extra * PART_STEPS;
+	work.bytes += n_extra * PART_BYTES;
+	return changes;
 }

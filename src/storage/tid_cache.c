@@ -15,7 +15,7 @@
  */
 #include "storage/tid_cache.h"
 
-#include "common/hashfn.h"
+#include "resource/resource.h"
 #include "common/compat.h"
 #include "port/atomics.h"
 
@@ -39,16 +39,7 @@ const SharedMemory tid_cache_memory = {
 uint64
 tid_cache_hash(const ResourceKey *key)
 {
-	const char *parts[] = KEY_PARTS(key);
-	uint64		hash = 0;
-
-	for (int i = 0; i < lengthof(parts); i++)
-	{
-		const char *part = parts[i] ? parts[i] : "";
-
-		hash = hash_bytes_extended((const unsigned char *) part, (int) strlen(part), hash);
-	}
-	return hash;
+	return key_hash(key, 0);
 }
 
 /* Compare the keys, which are too short to be toasted. */
