@@ -59,7 +59,7 @@ ETCD_CFLAGS = -std=gnu11 -D_GNU_SOURCE -Wall -Wextra $(WERROR) -O2 -g -fPIE $(CO
 	-DSTORE_RELEASE='"$(RELEASE)"'
 ETCD_LIBS = -lnghttp2 -lssl -lcrypto -lz
 
-EXTRA_CLEAN = $(OBJS:.o=.d) $(ETCD_OBJS) $(ETCD_OBJS:.o=.d) store-etcd
+EXTRA_CLEAN = $(OBJS:.o=.d) $(ETCD_OBJS) $(ETCD_OBJS:.o=.d) store-etcd src/admin/host_check.inc
 
 PG_CONFIG = pg_config
 PGXS := $(shell $(PG_CONFIG) --pgxs)
@@ -70,6 +70,11 @@ CONTRIB_TESTDB = postgres
 ISOLATION_TESTDB = postgres
 
 src/admin/status.o src/admin/status.bc src/common/release.o: store.control
+
+# The library embeds this query as a string.
+src/admin/host_check.o: src/admin/host_check.inc
+src/admin/host_check.inc: sql/store_host_check.sql
+	sed -e '/^--/d' -e 's/;$$//' -e 's/[\\"]/\\&/g' -e 's/.*/"&\\n"/' $< >$@
 
 # Replace each line "\ir FILE" of a template by that file.
 sql/%.sql: sql/%.sql.in $(wildcard sql/schema/*.sql)

@@ -1,6 +1,6 @@
 /*
  * client.h
- *	  What watch.c and listen.c share: failing over, and reading store.watch().
+ *	  Failing over, and reading store.watch(), for watch.c.
  */
 #include <libpq-fe.h>
 #include <stdbool.h>

@@ -264,7 +264,8 @@ borrow_test_packages()
 	local name
 
 	set -- "postgresql-$(major_version "$PG_CONFIG")-repack" etcd-client libnss-wrapper \
-		pgbouncer prometheus prometheus-postgres-exporter python3-psycopg python3-typing-extensions
+		pgbouncer prometheus prometheus-postgres-exporter \
+		python3-{asgiref,django,greenlet,psycopg,sqlalchemy,sqlparse,typing-extensions,tz}
 	name=borrowed/$(checksum <<<"$*")
 	cached "$name" unpack_test_packages "$@" && ln -sfn "$STORE_CACHE/$name" "$WORKSHOP/borrowed"
 }

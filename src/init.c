@@ -27,6 +27,7 @@
 #include "ipc/raft_queue.h"
 #include "api/hooks.h"
 #include "ipc/listeners.h"
+#include "ipc/local_commits.h"
 #include "ipc/member_sessions.h"
 #include "miscadmin.h"
 #include "storage/tid_cache.h"
@@ -63,7 +64,8 @@ static const SharedMemory *const memory[] = {
 	&listeners_memory, &copy_memory, &end_session_memory, &incarnation_memory,
 	&reserved_connections_memory, &resolver_memory, &tid_cache_memory, &range_counts_memory,
 	&lease_clock_memory, &lease_sightings_memory, &token_secret_memory, &endpoint_memory,
-	&recent_changes_memory, &callers_memory, &check_status_memory, &damage_log_memory
+	&recent_changes_memory, &callers_memory, &check_status_memory, &damage_log_memory,
+	&local_commits_memory
 };
 
 static Size
@@ -121,6 +123,7 @@ _PG_init(void)
 				 errmsg("store must be loaded when the server starts"),
 				 errhint("Add \"store\" to shared_preload_libraries in postgresql.conf and restart the server.")));
 
+	pending_writes_init();
 	settings_define();
 	extension_hooks_init();
 	guard_init();
@@ -137,7 +140,11 @@ _PG_init(void)
 	end_session_init();
 	repeated_call_init();
 	filtered_write_init();
+	write_calls_init();
 	write_order_init();
+	view_plan_init();
+	view_statement_init();
+	listen_filter_init();
 	damage_init();
 	checked_scan_init();
 	launcher_register();

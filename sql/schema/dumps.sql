@@ -1,11 +1,11 @@
 -- pg_dump keeps the privileges on an extension's tables, but omits policies and users' indexes.
 -- These travel as rows of a table that is always empty: its dump condition adds them from the
--- catalog, and triggers recreate them.
+-- catalog, and triggers recreate them.  It has no row security, which would make pg_dump fail for
+-- members of pg_read_all_data; every role can read those catalogs anyway.
 
 CREATE TABLE store.dumped_policies (LIKE pg_catalog.pg_policies);
 COMMENT ON TABLE store.dumped_policies IS
 	'empty; carries policies and users'' indexes on the other tables through pg_dump';
-ALTER TABLE store.dumped_policies ENABLE ROW LEVEL SECURITY;
 
 SELECT pg_extension_config_dump('store.dumped_policies', $$WHERE false
 	UNION ALL SELECT * FROM pg_catalog.pg_policies WHERE schemaname = 'store'

@@ -31,6 +31,7 @@ FROM (VALUES
 		store.matches, store.wait_for, store.watch, store.diff'),
 	('read', '0.2', 'EXECUTE ON ROUTINE', 'store.snapshot'),
 	('read', '0.3', 'EXECUTE ON ROUTINE', 'store.snapshot_with_history, store.watch_events'),
+	('read', '0.4', 'EXECUTE ON ROUTINE', 'store.listen'),
 
 	('write', '0.1', 'USAGE ON SCHEMA', 'store_internal'),
 	('write', '0.1', 'USAGE ON TYPE', 'store.result'),
@@ -42,6 +43,7 @@ FROM (VALUES
 	('write', '0.3', 'INSERT ON', 'store.writable_resources'),
 	('write', '0.3', 'UPDATE ON', 'store.writable_resources'),
 	('write', '0.3', 'DELETE ON', 'store.writable_resources'),
+	('write', '0.4', 'EXECUTE ON ROUTINE', 'store_internal.lock_row'),
 
 	('read-keys', '0.1', 'USAGE ON SCHEMA', 'store_internal'),
 	('read-keys', '0.1', 'EXECUTE ON ROUTINE', 'store_internal.etcd_call, store_internal.etcd_calls,

@@ -280,7 +280,7 @@ WHERE pronamespace::regnamespace::text ~ '^store'
 		'changes', 'quantity', 'revision_since', 'check_revision', 'transitions',
 		'changed_fields', 'history_floor', 'retention', 'retain', 'read_access', 'channel',
 		'watch_events', 'pending_resources', 'raft_stored', 'check_integrity',
-		'raft_approve_repair')
+		'raft_approve_repair', 'lock_row', 'listen')
 ORDER BY 1;
 
 -- DROP OWNED takes all of it away

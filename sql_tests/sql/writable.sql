@@ -72,8 +72,10 @@ SELECT op FROM store.put(jar('timed'), ttl => '1 day');
 SELECT store.barrier() AS before, uid, expires_at FROM store.resources WHERE name = 'timed' \gset
 UPDATE store.writable_resources SET object = object WHERE kind = 'Jar';
 SELECT count(*) FROM store.events WHERE resource_version > :before AND kind = 'Jar';
+BEGIN;
 UPDATE store.writable_resources SET object = jar('timed', '{"spec": 1}') WHERE name = 'timed'
 RETURNING generation, resource_version <= :before AS has_version_read;
+COMMIT;
 SELECT uid = :'uid' AS same_uid, expires_at = :'expires_at' AS same_expiry, generation
 FROM store.resources WHERE name = 'timed';
 
@@ -134,12 +136,12 @@ SELECT state, message FROM unnest(ARRAY[
 	$$INSERT INTO @ (object) VALUES ('{"kind": "Jar"}')$$,
 	$$INSERT INTO @ (name) VALUES ('z')$$,
 	$$INSERT INTO @ (name, object) VALUES ('y', jar('z'))$$,
-	$$INSERT INTO @ (expires_at, object) VALUES (now(), jar('z'))$$,
+	$$INSERT INTO @ (generation, object) VALUES (5, jar('z'))$$,
 	$$INSERT INTO @ (object) VALUES (jar('z', '{}', '{"resourceVersion": "1"}'))$$,
-	$$INSERT INTO @ (object) SELECT jar('z' || i) FROM generate_series(1, 1025) AS i$$,
+	$$INSERT INTO @ (object) SELECT jar('z' || i) FROM generate_series(1, 16385) AS i$$,
 	$$INSERT INTO @ (object) SELECT jar('z' || i, jsonb_build_object('x', repeat('x', 900000)))
-		FROM generate_series(1, 3) AS i$$,
-	$$SELECT FROM @ WHERE kind = 'Jar' FOR UPDATE$$,
+		FROM generate_series(1, 12) AS i$$,
+	$$SELECT FROM @ WHERE kind = 'Jar' FOR UPDATE NOWAIT$$,
 	$$SELECT FROM wrapped FOR SHARE SKIP LOCKED$$,
 	$$UPDATE @ SET object = object || jsonb_build_object('n', touch(name))
 		WHERE kind = 'Jar' AND name = 'a'$$,

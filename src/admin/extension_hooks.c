@@ -24,7 +24,9 @@
 
 #include <signal.h>
 
+#include "admin/dump_guard.h"
 #include "admin/hooks.h"
+#include "admin/host_check.h"
 
 #include "access/xlog.h"
 #include "catalog/objectaccess.h"
@@ -35,6 +37,7 @@
 #include "commands/defrem.h"
 #include "commands/extension.h"
 #include "common/compat.h"
+#include "common/release.h"
 #include "ipc/worker.h"
 #include "mb/pg_wchar.h"
 #include "ipc/member_sessions.h"
@@ -107,6 +110,8 @@ check_create_extension(void)
 						GetDatabaseEncodingName()),
 				 errdetail("Every member must store the same bytes for the same text."),
 				 errhint("Use a database with encoding UTF8.")));
+	if (superuser() && release_installed() == RELEASE_NONE)
+		host_check_creation();
 }
 
 /*
@@ -248,6 +253,9 @@ process_utility(PlannedStmt *pstmt, const char *queryString, bool readOnlyTree,
 	if (IsA(stmt, CreateExtensionStmt) &&
 		strcmp(((CreateExtensionStmt *) stmt)->extname, "store") == 0)
 		check_create_extension();
+	if (IsA(stmt, AlterExtensionStmt) && superuser() &&
+		strcmp(((AlterExtensionStmt *) stmt)->extname, "store") == 0)
+		host_check_update();
 	check_database_statement(stmt);
 
 	/* The workers wait for all of it, and a busy server needs longer than store.max_apply_delay. */
@@ -257,13 +265,12 @@ process_utility(PlannedStmt *pstmt, const char *queryString, bool readOnlyTree,
 		let_others_detect_deadlocks();
 	}
 
-	/* pg_dump reads this table, and no other of the store. */
-	if (IsA(stmt, CopyStmt) && strstr(queryString, "store.dumped_policies WHERE false"))
-		ereport(WARNING,
-				(errmsg("this dump does not include the store's resources and keys"),
-				 errhint("Back them up with \"storectl snapshot save\".")));
+	prev_ProcessUtility(dump_guard_prepare(pstmt, queryString), queryString, readOnlyTree, context,
+						params, queryEnv, dest, qc);
 
-	prev_ProcessUtility(pstmt, queryString, readOnlyTree, context, params, queryEnv, dest, qc);
+	if (IsA(stmt, CreatePublicationStmt) && ((CreatePublicationStmt *) stmt)->for_all_tables &&
+		release_installed() != RELEASE_NONE)
+		host_check_publications();
 }
 
 void

@@ -144,29 +144,9 @@ check_row_locks(PlannedStmt *statement)
 	}
 }
 
-/*
- * PostgreSQL ignores FOR UPDATE on the union in store.writable_resources, and the caller would
- * rely on locks that it does not have.  Only the lock mode of the view shows the clause.
- */
-static void
-check_view_locks(PlannedStmt *statement)
-{
-	foreach_ptr(RangeTblEntry, entry, statement->rtable)
-	{
-		if (entry->rellockmode == RowShareLock && entry->relkind == RELKIND_VIEW &&
-			release_owns_relation(entry->relid, "writable_resources"))
-			ereport(ERROR,
-					(errcode(ERRCODE_WRONG_OBJECT_TYPE),
-					 errmsg("cannot lock rows of \"store.writable_resources\""),
-					 errdetail("Conflicts are detected at COMMIT instead."),
-					 errhint("Use REPEATABLE READ, or update the rows first with SET object = object.")));
-	}
-}
-
 static void
 on_executor_start(QueryDesc *query, int flags)
 {
-	check_view_locks(query->plannedstmt);
 	if (query->plannedstmt->rowMarks != NIL && !allowSystemTableMods &&
 		(flags & EXEC_FLAG_EXPLAIN_ONLY) == 0)
 		check_row_locks(query->plannedstmt);

@@ -22,6 +22,7 @@
 
 #include "access/xlog.h"
 #include "admin/history_health.h"
+#include "admin/host_check.h"
 #include "admin/integrity_status.h"
 #include "api/row_builder.h"
 #include "admin/status.h"
@@ -261,6 +262,7 @@ judge(const StatusReading *reading)
 	problem_list_add(&health.notes, history_health_mirrors());
 	problem_list_add(&health.notes, history_health_retention());
 	problem_list_add(&health.notes, history_health_quotas());
+	health.notes = list_concat(health.notes, host_check_problems());
 	Assert(severity_of(&health) != SEVERITY_CRITICAL);
 	return health;
 }

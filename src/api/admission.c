@@ -289,9 +289,8 @@ read_stored(const ResourceKey *key)
 	return stored;
 }
 
-/* Read what the stamps of a stored object say. */
-static void
-read_stamps(Jsonb *object, StoredObject *stored)
+void
+admission_read_stamps(Jsonb *object, StoredObject *stored)
 {
 	Preconditions carried;
 	JsonbValue	generation;
@@ -526,7 +525,7 @@ attempt(const Command *command, bool whole, Answer *answer)
 	Command		proposal = *command;
 
 	if (stored != NULL)
-		read_stamps(stored, &current);
+		admission_read_stamps(stored, &current);
 	compute(rules, command, whole, base, &outcome);
 	if (outcome.op == OUTCOME_REFUSED)
 	{
@@ -572,7 +571,7 @@ admission_preview(const Command *command, Jsonb *stored)
 	Outcome		outcome;
 
 	if (stored != NULL)
-		read_stamps(stored, &current);
+		admission_read_stamps(stored, &current);
 	compute(rules, command, false, stored ? &current : NULL, &outcome);
 	if (outcome.op == OUTCOME_REFUSED)
 		raise_refusal(&outcome);
@@ -624,7 +623,7 @@ admission_judge_part(Command *part, List **made)
 	if (before != NULL)
 		current = before->after;
 	else if (stored != NULL)
-		read_stamps(stored, &current);
+		admission_read_stamps(stored, &current);
 	compute(rules, part, false, base, &outcome);
 	if (outcome.op == OUTCOME_REFUSED || outcome.op == OUTCOME_NOOP)
 	{
@@ -691,4 +690,52 @@ admission_stage(Command *write, const StoredObject *base, Outcome *outcome)
 	dry_run(&trial, base, outcome);
 	if (outcome->op == OUTCOME_REFUSED)
 		raise_refusal(outcome);
+}
+
+bool
+admission_merge(Command *write, const Command *earlier, const StoredObject *origin,
+				Outcome *outcome)
+{
+	bool		is_deleted = outcome->event == EVENT_DELETED;
+	Command		merged = *write;
+	Command		trial;
+	Outcome		result;
+
+	if (earlier->op == COMMAND_DELETE || is_deleted != (write->op == COMMAND_DELETE) ||
+		(is_deleted && origin == NULL))
+		return false;
+	if (!is_deleted)
+	{
+		merged.admitted = Max(write->admitted, earlier->admitted);
+		if (write->op == COMMAND_PATCH && !write->has_ttl)
+		{
+			merged.has_ttl = earlier->has_ttl;
+			merged.ttl = earlier->ttl;
+		}
+		if (earlier->op != COMMAND_PATCH)
+		{
+			merged.op = earlier->op;
+			merged.patch_type = PATCH_NONE;
+			merged.body = stamp_as(outcome->after.object, NULL);
+		}
+	}
+
+	trial = merged;
+	dry_run(&trial, origin, &result);
+	if (result.op == OUTCOME_REFUSED || is_deleted != (result.event == EVENT_DELETED) ||
+		(!is_deleted && !objects_equal(stamp_as(result.after.object, NULL),
+									   stamp_as(outcome->after.object, NULL))))
+		return false;
+	*write = merged;
+	*outcome = result;
+	return true;
+}
+
+void
+admission_clear_ttl(Command *write, const Outcome *outcome)
+{
+	Assert(write->op == COMMAND_PATCH && !write->has_ttl);
+	write->op = COMMAND_UPDATE;
+	write->patch_type = PATCH_NONE;
+	write->body = stamp_as(outcome->after.object, NULL);
 }

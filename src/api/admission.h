@@ -52,6 +52,20 @@ extern void admission_judge_part(Command *part, List **made);
 extern void admission_stage(Command *write, const StoredObject *base, Outcome *outcome);
 
 /*
+ * Combine a staged update or delete with the staged write before it, which applies to "origin"
+ * (NULL: nothing).  On success, *write and *outcome become those of one write with the effect of
+ * both.  False if there is no such write.
+ */
+extern bool admission_merge(Command *write, const Command *earlier, const StoredObject *origin,
+							Outcome *outcome);
+
+/* Make a staged update into one that clears the time to live. */
+extern void admission_clear_ttl(Command *write, const Outcome *outcome);
+
+/* Read the uid, resource version and generation from the metadata of a stored object. */
+extern void admission_read_stamps(Jsonb *object, StoredObject *stored);
+
+/*
  * Raise an ERROR if the key is that of a resource that names a function, and the role does not
  * steer the cluster, or may not read the function's kind: the function runs with the rights of
  * its owner, and sees every object.

@@ -12,6 +12,7 @@
 #include "access/xact.h"
 #include "access/xlog.h"
 #include "api/statement_snapshot.h"
+#include "api/write_calls.h"
 #include "common/clock.h"
 #include "commands/dbcommands.h"
 #include "common/compat.h"
@@ -152,6 +153,7 @@ api_check_write(const char *function)
 {
 	api_check_member(function);
 	PreventCommandIfReadOnly(function);
+	write_call_check();
 }
 
 void

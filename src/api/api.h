@@ -22,7 +22,7 @@
  */
 extern void api_check_member(const char *function);
 
-/* Check the same, and that the transaction is not read-only. */
+/* Check the same, that the transaction is not read-only, and write_call_check(). */
 extern void api_check_write(const char *function);
 
 /*

@@ -15,6 +15,9 @@
  * A CTE that is declared MATERIALIZED or modifies a table is a statement of its own: the
  * outer query selects among its results, and not among its writes.
  *
+ * The check is repeated for each volatile function of a user, as if that wrote.  If it then
+ * fails, the function's calls are marked (write_calls.c).
+ *
  * Copyright (c) 2026, store contributors
  *
  *-------------------------------------------------------------------------
@@ -54,6 +57,8 @@ typedef struct Statement
 	PlannedStmt *plan;
 	Flow	   *subplans;		/* by plan_id */
 	Bitmapset  *params;			/* executor parameters that depend on a result */
+	List	   *calls;			/* FuncExprs of functions that might write */
+	Oid			suspect;		/* one of these functions, which counts as writing */
 } Statement;
 
 /* The state while one node is checked. */
@@ -72,18 +77,16 @@ static planner_hook_type prev_planner_hook = NULL;
 
 static Flow check_plan(Statement *statement, Plan *plan);
 
-pg_noreturn static void
-refuse(Oid function, const char *cause)
+static void
+refuse(Statement *statement, Oid function, const char *cause)
 {
-	const char *name = psprintf("%s.%s", get_namespace_name(get_func_namespace(function)),
-								get_func_name(function));
-
-	ereport(ERROR,
-			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-			 errmsg("%s() would write for rows that the statement then discards", name),
-			 errdetail("The plan calls it before %s. Nothing was written.", cause),
-			 errhint("Select the rows first, as in SELECT %s(...) FROM (SELECT ... OFFSET 0) AS s. To filter only the output, save it first with CREATE TEMP TABLE AS.",
-					 name)));
+	if (!OidIsValid(statement->suspect))
+		write_call_refuse(function, cause);
+	foreach_ptr(FuncExpr, call, statement->calls)
+	{
+		if (call->funcid == statement->suspect)
+			write_call_mark(call);
+	}
 }
 
 /* ------------------------------------------------------------------------
@@ -115,13 +118,23 @@ is_result(const Step *step, const Var *var)
 }
 
 static bool
+is_write(Statement *statement, FuncExpr *call)
+{
+	if (OidIsValid(statement->suspect))
+		return call->funcid == statement->suspect || write_call_is(call->funcid);
+	if (write_call_is_possible(call->funcid))
+		statement->calls = lappend(statement->calls, call);
+	return write_call_is(call->funcid);
+}
+
+static bool
 inspect(Node *node, void *context)
 {
 	Step	   *step = context;
 
 	if (node == NULL)
 		return false;
-	if (IsA(node, FuncExpr) && write_call_is(((FuncExpr *) node)->funcid))
+	if (IsA(node, FuncExpr) && is_write(step->statement, (FuncExpr *) node))
 		note_write(step, ((FuncExpr *) node)->funcid, PACE_ROW_BY_ROW);
 	else if (IsA(node, Var))
 		step->uses_result |= is_result(step, (Var *) node);
@@ -157,7 +170,7 @@ check_conditions(Step *step, List *conditions, const char *cause)
 	foreach_ptr(Node, condition, conditions)
 	{
 		if (!uses_result(step, condition) && OidIsValid(step->out.write))
-			refuse(step->out.write, cause);
+			refuse(step->statement, step->out.write, cause);
 	}
 }
 
@@ -235,7 +248,7 @@ check_join(Step *step, Join *join)
 		step->out = step->outer;
 	if (OidIsValid(step->out.write) && IsA(join, NestLoop) &&
 		!keeps_outer_rows(step, (NestLoop *) join))
-		refuse(step->out.write, cause);
+		refuse(step->statement, step->out.write, cause);
 	if (writes_per_row(&step->inner) && inner_can_lose)
 		step->out = step->inner;
 	check_conditions(step, list_concat_copy(keys, join->joinqual), cause);
@@ -261,14 +274,14 @@ is_zero(const Node *node)
 }
 
 static void
-check_limit(const Flow *flow, const Limit *limit)
+check_limit(Statement *statement, const Flow *flow, const Limit *limit)
 {
 	if (!OidIsValid(flow->write) || flow->pace == PACE_BY_RESULT || is_zero(limit->limitCount))
 		return;
 	if (limit->limitOffset != NULL && !is_zero(limit->limitOffset))
-		refuse(flow->write, "OFFSET");
+		refuse(statement, flow->write, "OFFSET");
 	if (flow->pace == PACE_AHEAD || limit->limitOption == LIMIT_OPTION_WITH_TIES)
-		refuse(flow->write, "LIMIT");
+		refuse(statement, flow->write, "LIMIT");
 }
 
 static void
@@ -332,12 +345,12 @@ check_aggregate(Step *step, const Agg *agg)
 }
 
 static void
-check_row_locks(const Flow *flow, const LockRows *locks)
+check_row_locks(Statement *statement, const Flow *flow, const LockRows *locks)
 {
 	foreach_ptr(PlanRowMark, mark, locks->rowMarks)
 	{
 		if (mark->waitPolicy == LockWaitSkip && OidIsValid(flow->write))
-			refuse(flow->write, "SKIP LOCKED");
+			refuse(statement, flow->write, "SKIP LOCKED");
 	}
 }
 
@@ -349,7 +362,7 @@ check_set_operation(Step *step, Plan *plan)
 	if (!OidIsValid(step->out.write))
 		step->out = step->inner;
 	if (OidIsValid(step->out.write) && bms_is_empty(step->out.results))
-		refuse(step->out.write, "INTERSECT or EXCEPT");
+		refuse(step->statement, step->out.write, "INTERSECT or EXCEPT");
 	read_ahead(&step->out, PACE_AHEAD);
 }
 
@@ -405,16 +418,16 @@ check_node(Step *step, Plan *plan)
 		case T_Unique:
 			if (step->statement->has_distinct_on && writes_per_row(out) &&
 				!are_results(out, ((Unique *) plan)->uniqColIdx, ((Unique *) plan)->numCols))
-				refuse(out->write, "DISTINCT ON");
+				refuse(step->statement, out->write, "DISTINCT ON");
 			break;
 		case T_SetOp:
 			check_set_operation(step, plan);
 			break;
 		case T_LockRows:
-			check_row_locks(out, (LockRows *) plan);
+			check_row_locks(step->statement, out, (LockRows *) plan);
 			break;
 		case T_Limit:
-			check_limit(out, (Limit *) plan);
+			check_limit(step->statement, out, (Limit *) plan);
 			break;
 		default:
 			break;
@@ -482,31 +495,45 @@ inspect_query(Node *node, void *context)
 	return query_tree_walker((Query *) node, inspect_query, context, QTW_IGNORE_JOINALIASES);
 }
 
+/* A subplan is numbered after those that it uses. */
+static void
+check_statement(Statement *statement, Oid suspect)
+{
+	int			plan_id = 0;
+
+	statement->suspect = suspect;
+	statement->params = NULL;
+	statement->subplans = palloc0(sizeof(Flow) * (list_length(statement->plan->subplans) + 1));
+	foreach_ptr(Plan, subplan, statement->plan->subplans)
+	{
+		plan_id++;
+		statement->subplans[plan_id] = check_plan(statement, subplan);
+	}
+	(void) check_plan(statement, statement->plan->planTree);
+}
+
 static PlannedStmt *
 plan_and_check(Query *parse, const char *text, int options, ParamListInfo params)
 {
 	Statement	statement = {0};
-	PlannedStmt *plan;
-	int			plan_id = 0;
+	List	   *checked = NIL;
 
 	(void) inspect_query((Node *) parse, &statement);
-	plan = (prev_planner_hook ? prev_planner_hook : standard_planner)
+	statement.plan = (prev_planner_hook ? prev_planner_hook : standard_planner)
 		(parse, text, options, params);
 
 	/* Each function that is not built in has an entry there. */
-	if (plan->invalItems == NIL)
-		return plan;
+	if (statement.plan->invalItems == NIL)
+		return statement.plan;
 
-	/* A subplan is numbered after those that it uses. */
-	statement.plan = plan;
-	statement.subplans = palloc0(sizeof(Flow) * (list_length(plan->subplans) + 1));
-	foreach_ptr(Plan, subplan, plan->subplans)
+	check_statement(&statement, InvalidOid);
+	foreach_ptr(FuncExpr, call, statement.calls)
 	{
-		plan_id++;
-		statement.subplans[plan_id] = check_plan(&statement, subplan);
+		if (!list_member_oid(checked, call->funcid))
+			check_statement(&statement, call->funcid);
+		checked = lappend_oid(checked, call->funcid);
 	}
-	(void) check_plan(&statement, plan->planTree);
-	return plan;
+	return statement.plan;
 }
 
 void

@@ -22,13 +22,16 @@
  *
  *-------------------------------------------------------------------------
  */
-#include "api/hooks.h"
+#include "api/listen_hook.h"
 
 #include "access/xact.h"
+#include "api/hooks.h"
 #include "api/kinds.h"
+#include "api/listen_filter.h"
 #include "commands/async.h"
 #include "commands/extension.h"
 #include "common/compat.h"
+#include "common/release.h"
 #include "workers/listen_rights.h"
 #include "ipc/listeners.h"
 #include "ipc/node_status.h"
@@ -43,12 +46,7 @@
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
-/* Nothing here needs Kerberos' headers. */
-#undef ENABLE_GSS
-#include "libpq/libpq.h"
-
 static ProcessUtility_hook_type prev_ProcessUtility;
-static const PQcommMethods *prev_comm_methods = NULL;
 
 /* LISTEN or UNLISTEN, of one channel or all. */
 typedef struct ListenAction
@@ -377,14 +375,11 @@ check_audible(const char *channel)
 	Scope		scope;
 	int			shape;
 
-	if (!channel_is_reserved(channel))
+	if (!listeners_is_channel(channel))
 		return;
 	shape = channel_parse(channel, NIL, &scope);
-	if (!settings_in_store_database())
-		warn_silent(channel, psprintf("This server's store is in database \"%s\".", store_database),
-					"Connect to that database.");
-	else if (status_is_removed() ||
-			 (status_is_detached() && pg_atomic_read_u32(&progress->standing) == STANDING_JOINED))
+	if (status_is_removed() ||
+		(status_is_detached() && pg_atomic_read_u32(&progress->standing) == STANDING_JOINED))
 		warn_silent(channel, "This node was removed or detached from its cluster.",
 					"Listen on another member.");
 	else if ((shape == CHANNEL_PLAIN || shape == CHANNEL_PLAIN_SQL) &&
@@ -434,33 +429,29 @@ switch_to_twin(Listening *which)
 	which->shape = is_sql ? CHANNEL_PLAIN : CHANNEL_PLAIN_SQL;
 }
 
-/* A NotificationResponse consists of a process ID, the channel and the payload. */
-static int
-put_message(char type, const char *body, size_t length)
+/* Without the extension, an application may have a channel with such a name. */
+static bool
+is_stores_channel(const char *channel)
 {
-	char	   *renamed;
-	int			result;
-
-	if (type != 'A' || !channel_is_reserved(body + sizeof(int32)))
-		return prev_comm_methods->putmessage(type, body, length);
-	renamed = memcpy(palloc(length), body, length);
-	memcpy(renamed + sizeof(int32), CHANNEL_PREFIX, CHANNEL_PREFIX_LENGTH);
-	result = prev_comm_methods->putmessage(type, renamed, length);
-	pfree(renamed);
-	return result;
+	return listeners_is_channel(channel) && release_installed() != RELEASE_NONE;
 }
 
+/* Listeners would drop the notification anyway (listen_filter.c). */
 static void
-rename_notifications_of_twins(void)
+check_notify(const NotifyStmt *stmt)
 {
-	static PQcommMethods methods;
+	if (is_stores_channel(stmt->conditionname))
+		ereport(ERROR,
+				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
+				 errmsg("cannot notify on channel \"%s\"", stmt->conditionname),
+				 errdetail("Only the store sends notifications on its channels."),
+				 errhint("Use another channel name.")));
+}
 
-	if (prev_comm_methods != NULL)
-		return;
-	prev_comm_methods = PqCommMethods;
-	methods = *PqCommMethods;
-	methods.putmessage = put_message;
-	PqCommMethods = &methods;
+bool
+listen_hook_uses_twin(const char *channel)
+{
+	return find(current, psprintf(CHANNEL_SQL_PREFIX "%s", channel + CHANNEL_PREFIX_LENGTH)) != NULL;
 }
 
 /* Authorize a LISTEN, and return the statement to execute for it. */
@@ -478,8 +469,8 @@ prepare_listen(Listening *which, PlannedStmt *pstmt, const char *query)
 	}
 	check_listen(which);
 	check_audible(requested);
-	if (which->shape == CHANNEL_PLAIN_SQL)
-		rename_notifications_of_twins();
+	if (is_stores_channel(requested) || which->shape == CHANNEL_PLAIN_SQL)
+		listen_filter_install();
 	return pstmt;
 }
 
@@ -504,6 +495,10 @@ process_utility(PlannedStmt *pstmt, const char *queryString, bool readOnlyTree,
 	ListenAction action;
 	bool		has_action = read_action(pstmt->utilityStmt, &action);
 
+	if (IsA(pstmt->utilityStmt, NotifyStmt))
+		check_notify((NotifyStmt *) pstmt->utilityStmt);
+	if (has_action)
+		listen_filter_unfollow(action.all ? NULL : action.which.channel);
 	if (has_action && action.listen)
 		pstmt = prepare_listen(&action.which, pstmt, queryString);
 	prev_ProcessUtility(pstmt, queryString, readOnlyTree, context, params, queryEnv, dest, qc);

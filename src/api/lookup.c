@@ -185,6 +185,31 @@ api_stored(const ResourceKey *key)
 }
 
 bool
+api_stored_row(const ResourceKey *key, Row *row)
+{
+	Relation	rel = open_resources();
+	Relation	index = open_key(rel);
+	bool		found = false;
+
+	if (index != NULL)
+	{
+		TupleTableSlot *slot = table_slot_create(rel, NULL);
+		IndexScanDesc scan = begin_scan(rel, index, key, N_KEYS);
+
+		found = row_find(scan, slot, &(ItemPointerData) {0});
+		row->n = RelationGetNumberOfAttributes(rel);
+		Assert(row->n <= lengthof(row->values));
+		if (found)
+			heap_deform_tuple(ExecCopySlotHeapTuple(slot), RelationGetDescr(rel), row->values,
+							  row->isnull);
+		end_scan(scan, slot);
+		index_close(index, NoLock);
+	}
+	table_close(rel, NoLock);
+	return found;
+}
+
+bool
 api_scan(const ResourceKey *key, Tuplestorestate *store, TupleDesc desc)
 {
 	Relation	rel = open_resources();

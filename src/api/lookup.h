@@ -9,6 +9,7 @@
 #define STORE_LOOKUP_H
 
 #include "common/store.h"
+#include "api/row_builder.h"
 #include "protocol/command.h"
 #include "access/tupdesc.h"
 #include "utils/jsonb.h"
@@ -30,6 +31,9 @@ extern LookupResult api_lookup(const ResourceKey *key, Datum *object);
 
 /* Return the object with this key, past all policies; NULL if there is none. */
 extern Jsonb *api_stored(const ResourceKey *key);
+
+/* The same with all columns of store.resources; false if there is none. */
+extern bool api_stored_row(const ResourceKey *key, Row *row);
 
 /*
  * Do as api_lookup() for all objects of the key's group, version and kind, and of its

@@ -27,16 +27,54 @@ typedef struct PendingState
 	StoredObject stored;
 } PendingState;
 
-/*
- * Add a part to the store transaction that COMMIT will propose.  after is NULL for a comparison.
- * The arguments are copied.  Raises 54000 if the transaction would be too large.
- */
-extern void pending_writes_add(const Command *part, const StoredObject *after);
+typedef enum PendingKind
+{
+	PENDING_WRITE,
+	PENDING_UPSERT,				/* a create with ON CONFLICT */
+	PENDING_CHECK,				/* a comparison */
+	PENDING_LOCK,				/* the same, needed only if the transaction writes something */
+	PENDING_NOTHING				/* the deletion of an object that this transaction has created */
+} PendingKind;
 
-/* Return the newest state of a key, or NULL if it has not been written. */
-extern const PendingState *pending_writes_find(const ResourceKey *key);
+typedef struct PendingWrite
+{
+	PendingKind kind;
+	Command		command;
+	StoredObject base;			/* to which the command applies; no object: nothing */
+	bool		replaces;		/* it includes the effect of the previous write of its key */
+	PendingState state;			/* of a write */
+} PendingWrite;
+
+/*
+ * Add a copy of a write to the store transaction that COMMIT will propose.  The key and statement
+ * of its state are set here.  Raises 54000 if the transaction would be too large.
+ */
+extern void pending_writes_add(const PendingWrite *write);
+
+/* Add the condition that an object keeps a version, unless an earlier write implies it. */
+extern void pending_writes_compare(PendingKind kind, const ResourceKey *key, int64 version);
+
+/* Return the newest write of a key, not counting comparisons, or NULL. */
+extern const PendingWrite *pending_writes_find(const ResourceKey *key);
+
+/* Tell whether the current statement has written a key, even if that changed nothing. */
+extern bool pending_writes_has_row(const ResourceKey *key);
 
 /* Return, for each key, the newest PendingState that the active snapshot sees. */
 extern List *pending_writes_visible(void);
+
+extern bool pending_writes_exist(void);
+
+/* Tell whether one more write would exceed the limits of store.txn(). */
+extern bool pending_writes_are_many(const Command *write);
+
+/*
+ * Commit the writes now, because the transaction is about to end.  After a conflict, this raises
+ * the error or, if may_repeat, discards the writes and returns false.
+ */
+extern bool pending_writes_commit(bool may_repeat);
+
+/* After that, return the stored state of an object; NULL if it was not written or is deleted. */
+extern const StoredObject *pending_writes_committed(const ResourceKey *key);
 
 #endif							/* STORE_PENDING_WRITES_H */

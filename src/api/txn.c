@@ -368,13 +368,13 @@ take_array(FunctionCallInfo fcinfo, int argno, const char *name, Parts *parts,
 	{
 		n += append(&element, psprintf("%s[%d]", name, i), parts);
 		if (n > TXN_MAX_PARTS || parts->bytes.len > TXN_MAX_BYTES)
-			break;				/* see api_check_txn_size() */
+			break;				/* see check_size() */
 	}
 	return n;
 }
 
-void
-api_check_txn_size(const TxnParts *parts)
+static void
+check_size(const TxnParts *parts)
 {
 	uint32		n = parts->n_compares + parts->n_success + parts->n_failure;
 
@@ -404,7 +404,7 @@ take_parts(FunctionCallInfo fcinfo, Parts *parts, TxnParts *result)
 	result->n_failure = take_array(fcinfo, 2, "failure", parts, append_operation);
 	result->data = parts->bytes.data;
 	result->length = parts->bytes.len;
-	api_check_txn_size(result);
+	check_size(result);
 }
 
 Datum
@@ -430,6 +430,7 @@ store_txn(PG_FUNCTION_ARGS)
 	{
 		CHECK_FOR_INTERRUPTS();
 		take_parts(fcinfo, &parts, &command.parts);
+		command.time = GetCurrentTimestamp();
 	} while (!api_propose(&command, &answer) && parts.judged &&
 			 ++n_attempts < ADMISSION_MAX_ATTEMPTS);
 	request_check_write(&answer);

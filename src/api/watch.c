@@ -44,6 +44,7 @@
 #include "nodes/params.h"
 #include "resource/builtin_schema.h"
 #include "resource/resource.h"
+#include "ipc/local_commits.h"
 #include "ipc/node_status.h"
 #include "ipc/read_index.h"
 #include "storage/checked_scan.h"
@@ -775,6 +776,8 @@ store_watch(PG_FUNCTION_ARGS)
 		complete = watch(&request, &receiver, epoch, 0);
 	else
 		complete = watch_and_wait(&request, &receiver, epoch);
+	if (receiver.n_rows > 0)
+		local_commits_await(complete);
 	return_bookmark(&receiver, complete);
 	return (Datum) 0;
 }

@@ -7,6 +7,9 @@
  * pending writes.  The first write of an object requires the version that the statement
  * read.  Later ones need no precondition, because they run in the same store transaction.
  *
+ * Each write has its own event.  Only in a large transaction is a write merged with the previous
+ * one of its object, so that the limits count objects.
+ *
  * Copyright (c) 2026, store contributors
  *
  *-------------------------------------------------------------------------
@@ -16,7 +19,9 @@
 #include "api/definition.h"
 #include "api/lookup.h"
 #include "api/pending_writes.h"
-#include "api/row_builder.h"
+#include "api/view_row.h"
+#include "api/view_snapshot.h"
+#include "api/view_statement.h"
 #include "api/write.h"
 
 #include "access/htup_details.h"
@@ -28,9 +33,9 @@
 #include "funcapi.h"
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
-#include "resource/owners.h"
 #include "resource/resource.h"
 #include "storage/row_policy.h"
+#include "tcop/utility.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
 #include "utils/datum.h"
@@ -38,102 +43,14 @@
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 
+STORE_FUNCTION(store_lock_row);
 STORE_FUNCTION(store_pending_resources);
 STORE_FUNCTION(store_write_row);
-
-#define VIEW_NAME	"writable_resources"
-
-enum
-{
-	COLUMN_API_GROUP,
-	COLUMN_VERSION,
-	COLUMN_KIND,
-	COLUMN_NAMESPACE,
-	COLUMN_NAME,
-	COLUMN_OBJECT,
-	COLUMN_UID,
-	COLUMN_CREATE_REVISION,
-	COLUMN_RESOURCE_VERSION,
-	COLUMN_GENERATION,
-	COLUMN_LABELS,
-	COLUMN_EXPIRES_AT,
-	COLUMN_OWNERS,
-	N_COLUMNS
-};
 
 /* ------------------------------------------------------------------------
  * Rows
  * ------------------------------------------------------------------------
  */
-
-static Row
-make_row(const ResourceKey *key, const StoredObject *stored)
-{
-	Jsonb	   *object = stored->object;
-	bool		is_new = stored->resource_version == 0;
-	Row			row = {0};
-
-	row_put(&row, CStringGetTextDatum(key->api_group), false);
-	row_put_text(&row, key->version);
-	row_put_text(&row, key->kind);
-	row_put_text(&row, key->namespace);
-	row_put_text(&row, key->name);
-	row_put_jsonb(&row, object);
-	row_put(&row, UUIDPGetDatum(&stored->uid), is_new);
-	row_put(&row, Int64GetDatum(stored->create_revision), is_new);
-	row_put(&row, Int64GetDatum(stored->resource_version), is_new);
-	row_put_bigint(&row, stored->generation);
-	row_put_jsonb(&row, object != NULL ? object_labels(object) : NULL);
-	row_put(&row, TimestampTzGetDatum(stored->expires_at), !stored->expires);
-	row_put_jsonb(&row, object != NULL ? object_owners(object) : NULL);
-	Assert(row.n == N_COLUMNS);
-	return row;
-}
-
-static Row
-read_row(HeapTuple tuple, TupleDesc desc)
-{
-	Row			row = {.n = N_COLUMNS};
-
-	heap_deform_tuple(tuple, desc, row.values, row.isnull);
-	return row;
-}
-
-static char *
-text_of(const Row *row, int column)
-{
-	return row->isnull[column] ? NULL : TextDatumGetCString(row->values[column]);
-}
-
-static ResourceKey
-key_of(const Row *row)
-{
-	return (ResourceKey) {
-		.api_group = text_of(row, COLUMN_API_GROUP),
-		.version = text_of(row, COLUMN_VERSION),
-		.kind = text_of(row, COLUMN_KIND),
-		.namespace = text_of(row, COLUMN_NAMESPACE),
-		.name = text_of(row, COLUMN_NAME)
-	};
-}
-
-/* Convert a row that comes from the table. */
-static StoredObject
-stored_of(const Row *row)
-{
-	bool		expires = !row->isnull[COLUMN_EXPIRES_AT];
-
-	Assert(!row->isnull[COLUMN_UID]);
-	return (StoredObject) {
-		.object = DatumGetJsonbP(row->values[COLUMN_OBJECT]),
-		.uid = *DatumGetUUIDP(row->values[COLUMN_UID]),
-		.create_revision = DatumGetInt64(row->values[COLUMN_CREATE_REVISION]),
-		.resource_version = DatumGetInt64(row->values[COLUMN_RESOURCE_VERSION]),
-		.generation = DatumGetInt64(row->values[COLUMN_GENERATION]),
-		.expires = expires,
-		.expires_at = expires ? DatumGetTimestampTz(row->values[COLUMN_EXPIRES_AT]) : 0
-	};
-}
 
 static bool
 columns_equal(const Row *a, const Row *b, TupleDesc desc, int column)
@@ -159,7 +76,7 @@ store_pending_resources(PG_FUNCTION_ARGS)
 
 		if (!policy_may_read(&state->key))
 			continue;
-		row = make_row(&state->key, &state->stored);
+		row = view_row_make(&state->key, &state->stored);
 		row_store(fcinfo, &row);
 	}
 	return (Datum) 0;
@@ -173,7 +90,8 @@ store_pending_resources(PG_FUNCTION_ARGS)
 static void
 check_transaction(void)
 {
-	api_check_write("a write to store." VIEW_NAME);
+	api_check_member("a write to store." VIEW_NAME);
+	PreventCommandIfReadOnly("a write to store." VIEW_NAME);
 	if (IsolationIsSerializable())
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
@@ -206,15 +124,15 @@ check_derived_columns(const Row *given, const Row *kept, TupleDesc desc, bool is
 {
 	for (int column = 0; column < N_COLUMNS; column++)
 	{
-		if (column == COLUMN_OBJECT || (is_insert && given->isnull[column]) ||
-			columns_equal(given, kept, desc, column))
+		if (column == COLUMN_OBJECT || column == COLUMN_EXPIRES_AT ||
+			(is_insert && given->isnull[column]) || columns_equal(given, kept, desc, column))
 			continue;
 		ereport(ERROR,
 				(errcode(ERRCODE_GENERATED_ALWAYS),
 				 errmsg("cannot set column \"%s\" of store.%s",
 						NameStr(TupleDescAttr(desc, column)->attname), VIEW_NAME),
 				 errdetail("The column is derived from the object, or managed by the store."),
-				 errhint("Set only the column \"object\".")));
+				 errhint("Set only the columns \"object\" and \"expires_at\".")));
 	}
 }
 
@@ -231,6 +149,46 @@ object_of(const Row *row, ResourceKey *key)
 	object = api_limit_size(DatumGetJsonbP(row->values[COLUMN_OBJECT]), "object");
 	object_check(object, key);
 	return object;
+}
+
+/* When an object expires. */
+typedef struct Expiry
+{
+	bool		is_set;
+	TimestampTz at;				/* 0 unless it is set */
+} Expiry;
+
+/* Give the write a time to live if the row's expiry is not that of "base". */
+static Expiry
+take_expiry(const Row *row, const StoredObject *base, Command *write)
+{
+	TimestampTz at = DatumGetTimestampTz(row->values[COLUMN_EXPIRES_AT]);
+	TimestampTz now = GetCurrentTimestamp();
+
+	if (row->isnull[COLUMN_EXPIRES_AT] || TIMESTAMP_IS_NOEND(at))
+		return (Expiry) {0};
+	write->has_ttl = !base->expires || base->expires_at != at;
+	at = write->has_ttl ? Max(at, now + 1) : at;
+	write->ttl = write->has_ttl ? at - now : 0;
+	return (Expiry) {true, at};
+}
+
+/*
+ * A client knows the revision of its commit, but not whether that changed the object.  So accept
+ * every revision since which the object is unchanged.
+ */
+static Jsonb *
+accept_later_version(Jsonb *object, const StoredObject *base)
+{
+	Preconditions carried;
+	JsonbValue	version;
+
+	object_preconditions(object, &carried);
+	if (base->resource_version == 0 || carried.resource_version <= base->resource_version ||
+		carried.resource_version > (int64) api_applied_index())
+		return object;
+	value_string(&version, psprintf(INT64_FORMAT, base->resource_version));
+	return object_with(object, "resourceVersion", &version);
 }
 
 /* ------------------------------------------------------------------------
@@ -254,70 +212,188 @@ pending_state(const Outcome *outcome, const StoredObject *base)
 	return state;
 }
 
-/* Add a write of "base", or if it changes nothing, the condition that base is still current. */
-static StoredObject
-stage(FunctionCallInfo fcinfo, Command *write, const StoredObject *base)
+static bool
+changes_nothing(const Outcome *outcome, const StoredObject *base, Expiry expiry)
 {
-	bool		needs_precondition = base != NULL && pending_writes_find(&write->key) == NULL;
+	return base != NULL && outcome->event != EVENT_DELETED && base->expires == expiry.is_set &&
+		base->expires_at == expiry.at &&
+		compareJsonbContainers(&pending_state(outcome, base).object->root,
+							   &base->object->root) == 0;
+}
+
+/* Let a write replace the earlier one of its key, if one command can have the effect of both. */
+static void
+merge(PendingWrite *write, const PendingWrite *earlier, Outcome *outcome)
+{
+	const StoredObject *origin = earlier->base.object != NULL ? &earlier->base : NULL;
+
+	if (earlier->kind == PENDING_NOTHING)
+		write->replaces = true;
+	else if (earlier->command.op == COMMAND_CREATE && outcome->event == EVENT_DELETED)
+	{
+		write->replaces = true;
+		write->kind = PENDING_NOTHING;
+	}
+	else if (earlier->state.stored.object != NULL &&
+			 admission_merge(&write->command, &earlier->command, origin, outcome))
+	{
+		write->replaces = true;
+		write->kind = earlier->kind;
+		write->command.has_expected = earlier->command.has_expected;
+		write->command.expected = earlier->command.expected;
+	}
+}
+
+/* Add a write of "base", or if it changes nothing, the condition that base is still current. */
+static Row
+stage(PendingKind kind, const Command *command, const StoredObject *base, Expiry expiry)
+{
+	const PendingWrite *earlier = pending_writes_find(&command->key);
+	PendingWrite write = {.kind = kind, .command = *command};
 	StoredObject after;
 	Outcome		outcome;
 
-	/* Validate by the current schema.  fn_extra lasts for the statement. */
-	if (fcinfo->flinfo->fn_extra == NULL && admission_is_wanted(&write->key))
+	write.command.version = api_version();
+	write.command.max_size_kb = command->op == COMMAND_DELETE ? 0 : store_max_object_size;
+	admission_stage(&write.command, base, &outcome);
+	if (changes_nothing(&outcome, base, expiry))
 	{
-		(void) api_barrier();
-		fcinfo->flinfo->fn_extra = fcinfo->flinfo;
+		pending_writes_compare(PENDING_CHECK, &command->key, base->resource_version);
+		return view_row_make(&command->key, base);
 	}
-	write->version = api_version();
-	write->max_size_kb = write->op == COMMAND_DELETE ? 0 : store_max_object_size;
-	admission_stage(write, base, &outcome);
+	if (command->op == COMMAND_UPDATE && base->expires && !expiry.is_set)
+	{
+		api_require_version(TXN_UPDATE_VERSION, "clearing expires_at");
+		admission_clear_ttl(&write.command, &outcome);
+	}
+
+	if (base != NULL)
+		write.base = *base;
+	if (earlier != NULL && pending_writes_are_many(&write.command))
+		merge(&write, earlier, &outcome);
+	if (earlier == NULL && base != NULL)
+	{
+		write.command.has_expected = true;
+		write.command.expected = base->resource_version;
+	}
+	if (write.command.has_expected && write.command.op != COMMAND_UPDATE)
+		write.command.existence = EXISTENCE_REQUIRED;
+
 	after = pending_state(&outcome, base);
-
-	if (base != NULL && outcome.event != EVENT_DELETED &&
-		compareJsonbContainers(&after.object->root, &base->object->root) == 0)
-	{
-		Command		compare = {
-			.version = write->version, .op = COMMAND_COMPARE, .key = write->key,
-			.has_expected = true, .expected = base->resource_version
-		};
-
-		if (needs_precondition)
-			pending_writes_add(&compare, NULL);
-		return after;
-	}
-
-	if (needs_precondition)
-	{
-		write->has_expected = true;
-		write->expected = base->resource_version;
-		write->existence = EXISTENCE_REQUIRED;
-	}
-	pending_writes_add(write, outcome.event == EVENT_DELETED ? &(StoredObject) {0} : &after);
-	return after;
+	after.expires = after.expires && expiry.is_set;
+	after.expires_at = after.expires ? expiry.at : 0;
+	if (outcome.event != EVENT_DELETED)
+		write.state.stored = after;
+	pending_writes_add(&write);
+	return view_row_make(&command->key, &after);
 }
 
-static HeapTuple
-make_tuple(const ResourceKey *key, const StoredObject *stored, TupleDesc desc)
+/* given is NULL for a DELETE.  Returns false if the row is skipped. */
+static bool
+change_row(const Row *old, const Row *given, TupleDesc desc, Row *result)
 {
-	Row			row = make_row(key, stored);
+	Command		write = {
+		.op = given != NULL ? COMMAND_UPDATE : COMMAND_DELETE, .key = view_row_key(old)
+	};
+	const PendingWrite *pending = pending_writes_find(&write.key);
+	StoredObject base;
+	Expiry		expiry;
 
-	return heap_form_tuple(desc, row.values, row.isnull);
+	/* As in a table, a row that a join yields twice is written once. */
+	if (pending_writes_has_row(&write.key))
+		return false;
+	if (pending != NULL && pending->state.statement > GetActiveSnapshot()->curcid)
+		ereport(ERROR,
+				(errcode(ERRCODE_TRIGGERED_DATA_CHANGE_VIOLATION),
+				 errmsg("%s was already written by a function that this statement called",
+						key_display(&write.key)),
+				 errhint("Exclude it from the statement, or call the function separately.")));
+	base = pending != NULL ? pending->state.stored : view_row_stored(old);
+	expiry = (Expiry) {base.expires, base.expires_at};
+	if (given != NULL)
+	{
+		check_derived_columns(given, old, desc, false);
+		write.body = accept_later_version(object_of(given, &(ResourceKey) {0}), &base);
+		expiry = take_expiry(given, &base, &write);
+	}
+	check_write(&write);
+
+	base.object = definition_add_defaults(&write.key, base.object);
+	*result = stage(PENDING_WRITE, &write, &base, expiry);
+	return true;
 }
 
-static HeapTuple
-insert_row(FunctionCallInfo fcinfo, const Row *given, TupleDesc desc)
+/* Find the row with which an INSERT conflicts.  The statement's snapshot need not show it. */
+static bool
+find_existing(const ResourceKey *key, Row *existing)
 {
+	const PendingWrite *pending = pending_writes_find(key);
+
+	if (pending == NULL)
+		return api_stored_row(key, existing);
+	*existing = view_row_make(key, &pending->state.stored);
+	return pending->state.stored.object != NULL;
+}
+
+/* Carry out ON CONFLICT.  Returns false if the row is skipped. */
+static bool
+resolve_conflict(ModifyTableState *insert, Row *existing, Row *excluded, TupleDesc desc,
+				 Row *result)
+{
+	ResourceKey key = view_row_key(existing);
+	const PendingWrite *pending = pending_writes_find(&key);
+	Row			updated;
+
+	if (pending == NULL && IsolationUsesXactSnapshot() &&
+		DatumGetInt64(existing->values[COLUMN_RESOURCE_VERSION]) >
+		(int64) state_machine_position(GetActiveSnapshot()).index)
+		view_raise_unseen(&key);
+	if (view_conflict_action(insert) == ONCONFLICT_NOTHING)
+		return false;
+	if (pending_writes_has_row(&key))
+		ereport(ERROR,
+				(errcode(ERRCODE_CARDINALITY_VIOLATION),
+				 errmsg("ON CONFLICT DO UPDATE command cannot affect row a second time"),
+				 errdetail("The statement has already written %s.", key_display(&key)),
+				 errhint("Remove the duplicates from the rows to insert.")));
+	if (view_conflict_update(insert, existing, excluded, &updated))
+		return change_row(existing, &updated, desc, result);
+
+	/* A table would lock the row. */
+	pending_writes_compare(PENDING_LOCK, &key,
+						   DatumGetInt64(existing->values[COLUMN_RESOURCE_VERSION]));
+	return false;
+}
+
+/* statement is NULL for COPY.  Returns false if the row is skipped. */
+static bool
+insert_row(ModifyTableState *statement, const Row *given, TupleDesc desc, Row *result)
+{
+	bool		is_upsert = view_conflict_action(statement) != ONCONFLICT_NONE;
 	Command		write = {.op = COMMAND_CREATE};
-	const PendingState *pending;
-	StoredObject after = {0};
+	StoredObject nothing = {0};
 	Preconditions carried;
+	Expiry		expiry;
 	Row			derived;
+	Row			existing;
+	bool		exists;
 
 	write.body = object_of(given, &write.key);
-	derived = make_row(&write.key, &after);
+	derived = view_row_make(&write.key, &nothing);
 	derived.isnull[COLUMN_GENERATION] = true;
 	check_derived_columns(given, &derived, desc, true);
+	expiry = take_expiry(given, &nothing, &write);
 	check_write(&write);
+
+	exists = find_existing(&write.key, &existing);
+	if (exists && is_upsert)
+	{
+		Row			excluded = view_row_make(&write.key, &(StoredObject) {
+			.object = write.body, .generation = 1, .expires = expiry.is_set, .expires_at = expiry.at
+		});
+
+		return resolve_conflict(statement, &existing, &excluded, desc, result);
+	}
 
 	/* As a conflict, this would be retried forever. */
 	object_preconditions(write.body, &carried);
@@ -326,46 +402,13 @@ insert_row(FunctionCallInfo fcinfo, const Row *given, TupleDesc desc)
 				(errcode(ERRCODE_GENERATED_ALWAYS),
 				 errmsg("cannot insert an object that has a resourceVersion or uid"),
 				 errhint("Remove them with object #- '{metadata,resourceVersion}' #- '{metadata,uid}'.")));
-
-	pending = pending_writes_find(&write.key);
-	if ((pending != NULL ? pending->stored.object : api_stored(&write.key)) != NULL)
+	if (exists)
 		ereport(ERROR,
 				(errcode(ERRCODE_UNIQUE_VIOLATION),
 				 errmsg("%s already exists", key_display(&write.key)),
-				 errhint("Use UPDATE to change it.")));
-	after = stage(fcinfo, &write, NULL);
-	return make_tuple(&write.key, &after, desc);
-}
-
-/* given is NULL for a DELETE.  Returns NULL if the row is skipped. */
-static HeapTuple
-change_row(FunctionCallInfo fcinfo, const Row *old, const Row *given, TupleDesc desc)
-{
-	Command		write = {.op = given != NULL ? COMMAND_UPDATE : COMMAND_DELETE, .key = key_of(old)};
-	const PendingState *pending = pending_writes_find(&write.key);
-	StoredObject base;
-	StoredObject after;
-
-	/* As in a table, a row that a join yields twice is written once. */
-	if (pending != NULL && pending->statement == GetActiveSnapshot()->curcid)
-		return NULL;
-	if (pending != NULL && pending->statement > GetActiveSnapshot()->curcid)
-		ereport(ERROR,
-				(errcode(ERRCODE_TRIGGERED_DATA_CHANGE_VIOLATION),
-				 errmsg("%s was already written by a function that this statement called",
-						key_display(&write.key)),
-				 errhint("Exclude it from the statement, or call the function separately.")));
-	if (given != NULL)
-	{
-		check_derived_columns(given, old, desc, false);
-		write.body = object_of(given, &(ResourceKey) {0});
-	}
-	check_write(&write);
-
-	base = pending != NULL ? pending->stored : stored_of(old);
-	base.object = definition_add_defaults(&write.key, base.object);
-	after = stage(fcinfo, &write, &base);
-	return make_tuple(&write.key, &after, desc);
+				 errhint("Use UPDATE or ON CONFLICT to change it.")));
+	*result = stage(is_upsert ? PENDING_UPSERT : PENDING_WRITE, &write, NULL, expiry);
+	return true;
 }
 
 static bool
@@ -381,22 +424,61 @@ Datum
 store_write_row(PG_FUNCTION_ARGS)
 {
 	TriggerData *trigger = (TriggerData *) fcinfo->context;
+	ModifyTableState *statement;
 	TupleDesc	desc;
 	Row			row;
-	Row			updated;
+	Row			result;
+	bool		is_written;
 
 	if (!CALLED_AS_TRIGGER(fcinfo) || !is_own_trigger(trigger))
 		ereport(ERROR,
 				(errcode(ERRCODE_E_R_I_E_TRIGGER_PROTOCOL_VIOLATED),
 				 errmsg("store_internal.write_row() is the trigger of store.%s", VIEW_NAME)));
 	check_transaction();
+	statement = view_statement_of(trigger);
 	desc = RelationGetDescr(trigger->tg_relation);
-	row = read_row(trigger->tg_trigtuple, desc);
+	row = view_row_read(trigger->tg_trigtuple, desc);
 
-	if (TRIGGER_FIRED_BY_INSERT(trigger->tg_event))
-		return PointerGetDatum(insert_row(fcinfo, &row, desc));
+	/* COPY runs no executor, which would have waited.  fn_extra lasts for the statement. */
+	if (statement == NULL && fcinfo->flinfo->fn_extra == NULL)
+	{
+		(void) api_barrier();
+		fcinfo->flinfo->fn_extra = fcinfo->flinfo;
+	}
+
 	if (TRIGGER_FIRED_BY_DELETE(trigger->tg_event))
-		return PointerGetDatum(change_row(fcinfo, &row, NULL, desc) ? trigger->tg_trigtuple : NULL);
-	updated = read_row(trigger->tg_newtuple, desc);
-	return PointerGetDatum(change_row(fcinfo, &row, &updated, desc));
+		return PointerGetDatum(change_row(&row, NULL, desc, &result) ?
+							   trigger->tg_trigtuple : NULL);
+	if (TRIGGER_FIRED_BY_INSERT(trigger->tg_event))
+		is_written = insert_row(statement, &row, desc, &result);
+	else
+	{
+		Row			updated = view_row_read(trigger->tg_newtuple, desc);
+
+		is_written = change_row(&row, &updated, desc, &result);
+	}
+	return PointerGetDatum(is_written ? heap_form_tuple(desc, result.values, result.isnull) : NULL);
+}
+
+/* view_plan.c calls this for each row of FOR UPDATE, with its key and resource version. */
+Datum
+store_lock_row(PG_FUNCTION_ARGS)
+{
+	Row			row = {0};
+	ResourceKey key;
+
+	check_transaction();
+	for (int i = 0; i <= N_KEY_COLUMNS; i++)
+	{
+		/* A row that this transaction has created has no version. */
+		if (PG_ARGISNULL(i) && i != COLUMN_NAMESPACE)
+			PG_RETURN_VOID();
+		row_put(&row, PG_GETARG_DATUM(i), PG_ARGISNULL(i));
+	}
+	key = view_row_key(&row);
+	key_from_arguments(key_api_version(&key), key.kind, key.namespace, key.name, &key);
+	policy_check_read(&key);
+	pending_writes_compare(PENDING_LOCK, &key,
+						   api_check_number(PG_GETARG_INT64(N_KEY_COLUMNS), "resource_version"));
+	PG_RETURN_VOID();
 }

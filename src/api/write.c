@@ -228,7 +228,8 @@ api_encode(Command *command, StringInfo buf)
 		command->version = api_version();
 	api_check_version(command);
 	api_check_room(command);
-	command->time = GetCurrentTimestamp();
+	if (command->time == 0)
+		command->time = GetCurrentTimestamp();
 	command_encode(buf, command);
 }
 

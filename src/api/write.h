@@ -53,9 +53,6 @@ extern void api_check_version(const Command *command);
 /* Authorize an operation of a transaction, and validate it if its kind is built in. */
 extern void api_check_txn_operation(const Command *part);
 
-/* Raise 54000 if a transaction has too many parts or bytes. */
-extern void api_check_txn_size(const TxnParts *parts);
-
 /*
  * Raise 53100 if the command makes the store grow and the raft worker has found that it
  * must not (disk_health.h).  While there is room it costs a look at an atomic.
@@ -63,7 +60,7 @@ extern void api_check_txn_size(const TxnParts *parts);
 extern void api_check_room(const Command *command);
 
 /*
- * Stamp the command with the time, and with the version unless it has one, and append it
+ * Stamp the command with the time and the version, unless it has them, and append it
  * as the raft worker takes it.  ERROR if this node or the cluster cannot.
  */
 extern void api_encode(Command *command, StringInfo buf);

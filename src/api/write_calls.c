@@ -3,6 +3,9 @@
  * write_calls.c
  *	  Recognizes calls of functions whose effect ROLLBACK does not undo.
  *
+ * A user's volatile function may or may not write.  Where a plan would discard its
+ * result, the call is marked, and it is refused only if it does try to write.
+ *
  * Copyright (c) 2026, store contributors
  *
  *-------------------------------------------------------------------------
@@ -10,13 +13,28 @@
 #include "api/write_calls.h"
 
 #include "access/transam.h"
+#include "api/hooks.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_proc.h"
 #include "catalog/pg_type.h"
 #include "common/release.h"
 #include "nodes/nodeFuncs.h"
 #include "utils/lsyscache.h"
+#include "utils/memutils.h"
 #include "utils/syscache.h"
+
+/* The mark is in the place of the call's position in the text, which copies of a plan keep. */
+#define MARKED_LOCATION	(-2)
+
+static needs_fmgr_hook_type prev_needs_fmgr_hook = NULL;
+static fmgr_hook_type prev_fmgr_hook = NULL;
+
+/* The functions of which this session has marked a call. */
+static List *marked_functions = NIL;
+
+/* The outermost marked call that is running, and how many are. */
+static Oid	running_function = InvalidOid;
+static int	n_running = 0;
 
 /* Those that do not return store.result, and whose arguments can come from rows. */
 static const char *const other_writers[] = {
@@ -69,4 +87,80 @@ bool
 write_call_exists(Node *node)
 {
 	return find_call(node, NULL);
+}
+
+bool
+write_call_is_possible(Oid function)
+{
+	Oid			schema;
+
+	if (function < FirstNormalObjectId || func_volatile(function) != PROVOLATILE_VOLATILE ||
+		release_installed() == RELEASE_NONE || write_call_is(function))
+		return false;
+	schema = get_func_namespace(function);
+	return !release_owns_schema(schema) && schema != get_namespace_oid(STORE_INTERNAL_SCHEMA, true);
+}
+
+void
+write_call_mark(FuncExpr *call)
+{
+	MemoryContext caller = MemoryContextSwitchTo(TopMemoryContext);
+
+	marked_functions = list_append_unique_oid(marked_functions, call->funcid);
+	MemoryContextSwitchTo(caller);
+	call->location = MARKED_LOCATION;
+}
+
+void
+write_call_refuse(Oid function, const char *cause)
+{
+	const char *name = psprintf("%s.%s", get_namespace_name(get_func_namespace(function)),
+								get_func_name(function));
+
+	ereport(ERROR,
+			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+			 errmsg("%s() would write for rows that the statement then discards", name),
+			 errdetail("The plan calls it before %s. Nothing was written.", cause),
+			 errhint("Select the rows first, as in SELECT %s(...) FROM (SELECT ... OFFSET 0) AS s. To filter only the output, save it first with CREATE TEMP TABLE AS.",
+					 name)));
+}
+
+void
+write_call_check(void)
+{
+	if (n_running > 0)
+		write_call_refuse(running_function, "LIMIT, OFFSET, a join or a condition");
+}
+
+static bool
+needs_hook(Oid function)
+{
+	return list_member_oid(marked_functions, function) ||
+		(prev_needs_fmgr_hook != NULL && prev_needs_fmgr_hook(function));
+}
+
+static void
+on_call(FmgrHookEventType event, FmgrInfo *function, Datum *argument)
+{
+	const FuncExpr *call = (const FuncExpr *) function->fn_expr;
+
+	if (prev_fmgr_hook != NULL && event == FHET_START)
+		prev_fmgr_hook(event, function, argument);
+	if (call != NULL && IsA(call, FuncExpr) && call->location == MARKED_LOCATION)
+	{
+		if (n_running == 0)
+			running_function = call->funcid;
+		n_running += event == FHET_START ? 1 : -1;
+	}
+	if (prev_fmgr_hook != NULL && event != FHET_START)
+		prev_fmgr_hook(event, function, argument);
+}
+
+void
+write_calls_init(void)
+{
+	prev_needs_fmgr_hook = needs_fmgr_hook;
+	needs_fmgr_hook = needs_hook;
+	prev_fmgr_hook = fmgr_hook;
+	fmgr_hook = on_call;
 }

@@ -11,7 +11,8 @@
 #define STORE_WRITE_CALLS_H
 
 #include "common/store.h"
-#include "nodes/nodes.h"
+#include "common/compat.h"
+#include "nodes/primnodes.h"
 
 /*
  * Tell whether a function writes.  Besides the store's own, that is every PARALLEL UNSAFE function
@@ -21,5 +22,17 @@ extern bool write_call_is(Oid function);
 
 /* Tell whether an expression or a Query calls such a function.  Plans are not searched. */
 extern bool write_call_exists(Node *node);
+
+/* Tell whether it is a user's function that is not known to write, but might. */
+extern bool write_call_is_possible(Oid function);
+
+/* Note that a plan can discard the rows for which it makes this call of such a function. */
+extern void write_call_mark(FuncExpr *call);
+
+/* Before a write, raise the following error if a marked call is running. */
+extern void write_call_check(void);
+
+/* Raise 0A000, because a plan calls a function before the cause discards its rows. */
+pg_noreturn extern void write_call_refuse(Oid function, const char *cause);
 
 #endif							/* STORE_WRITE_CALLS_H */

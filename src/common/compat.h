@@ -172,6 +172,38 @@ tbm_next_block(TBMPrivateIterator *iterator)
 #define member_can_set_role(member, role) is_member_of_role(member, role)
 #endif
 
+/* Since 18, the executor is not told whether it will be run again. */
+#if PG_VERSION_NUM >= 180000
+#define EXECUTE_ONCE_PARAMETER
+#define EXECUTE_ONCE_ARGUMENT
+#else
+#define EXECUTE_ONCE_PARAMETER	, bool execute_once
+#define EXECUTE_ONCE_ARGUMENT	, execute_once
+#endif
+
+/* Since 18, RETURNING can refer to the old row. */
+#if PG_VERSION_NUM >= 180000
+#define context_old_row(econtext)	((econtext)->ecxt_oldtuple)
+#else
+#define context_old_row(econtext)	((TupleTableSlot *) NULL)
+#endif
+
+/* Since 16, a subquery that has replaced a view keeps its OID.  Before, the rule's OLD has it. */
+static inline Oid
+expanded_view(const RangeTblEntry *entry)
+{
+	if (entry->rtekind != RTE_SUBQUERY)
+		return InvalidOid;
+#if PG_VERSION_NUM < 160000
+	if (entry->subquery->rtable == NIL)
+		return InvalidOid;
+	entry = linitial(entry->subquery->rtable);
+	if (entry->inFromCl)
+		return InvalidOid;
+#endif
+	return entry->relid;
+}
+
 /*
  * Since 16, PG_FUNCTION_INFO_V1 exports the function, not just its record; we
  * compile with hidden visibility, so that nothing else leaves the library.

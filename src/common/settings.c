@@ -42,6 +42,7 @@ int			store_max_bloat = 4194304;
 int			store_etcd_token_ttl = 3600;
 int			store_etcd_max_txn_ops = ETCD_DEFAULT_TXN_OPS;
 int			store_etcd_max_request_bytes = ETCD_DEFAULT_REQUEST;
+bool		store_allow_publication = false;
 int			store_inbox_size = MIN_INBOX_KB;
 int			store_peer_member = 0;
 int			store_min_free_space = 256;
@@ -274,6 +275,13 @@ settings_define(void)
 							 &store_auto_repair,
 							 true,
 							 PGC_SIGHUP, 0,
+							 NULL, NULL, NULL);
+	DefineCustomBoolVariable("store.allow_publication",
+							 "Accepts a publication FOR ALL TABLES in the store's database.",
+							 "Its consumers then receive the store's tables, including Secrets.",
+							 &store_allow_publication,
+							 false,
+							 PGC_SUSET, 0,
 							 NULL, NULL, NULL);
 	DefineCustomRealVariable("store.notify_queue_limit",
 							 "Notification queue usage at which the store pauses notifications.",

@@ -100,6 +100,7 @@ extern int	store_read_consistency;
 extern int	store_max_object_size;
 extern int	store_validation;
 extern bool store_client_side_apply;
+extern bool store_allow_publication;
 extern int	store_etcd_token_ttl;	/* in seconds */
 extern int	store_etcd_max_txn_ops;
 extern int	store_etcd_max_request_bytes;

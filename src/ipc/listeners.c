@@ -26,6 +26,7 @@
 #include "storage/spin.h"
 
 #define N_COUNTERS	4096
+#define N_PUBLISHERS	16
 
 typedef struct ListenersShared
 {
@@ -36,6 +37,10 @@ typedef struct ListenersShared
 
 	pg_atomic_uint32 counters[N_COUNTERS];
 	pg_atomic_uint32 shapes[CHANNEL_SHAPES];
+
+	/* a ring of the process IDs of the latest notify workers */
+	pg_atomic_uint32 n_publishers;
+	pg_atomic_uint32 publishers[N_PUBLISHERS];
 
 	/* changed under sessions_lock */
 	pg_atomic_uint64 changes;
@@ -191,6 +196,32 @@ listeners_read(int process, uint64 change, ListeningSession *session)
 		*session = *from;
 	LWLockRelease(sessions_lock);
 	return found;
+}
+
+void
+listeners_add_publisher(void)
+{
+	uint32		slot = pg_atomic_fetch_add_u32(&shared->n_publishers, 1) % N_PUBLISHERS;
+
+	(void) pg_atomic_exchange_u32(&shared->publishers[slot], MyProcPid);
+}
+
+bool
+listeners_is_publisher(int pid)
+{
+	for (int i = 0; i < N_PUBLISHERS; i++)
+	{
+		if (pg_atomic_read_u32(&shared->publishers[i]) == (uint32) pid)
+			return true;
+	}
+	return false;
+}
+
+void
+listeners_exclude_client(void)
+{
+	for (int i = 0; i < N_PUBLISHERS; i++)
+		(void) pg_atomic_compare_exchange_u32(&shared->publishers[i], &(uint32) {MyProcPid}, 0);
 }
 
 void

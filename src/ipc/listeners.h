@@ -95,6 +95,15 @@ extern bool listeners_read(int process, uint64 change, ListeningSession *session
 /* Count the channels of the store that are listened to, once for each session. */
 extern uint32 listeners_count(void);
 
+/* Record that this process publishes the store's notifications. */
+extern void listeners_add_publisher(void);
+
+/* Tell whether a process does so, or recently did.  Its notifications can still be queued. */
+extern bool listeners_is_publisher(int pid);
+
+/* Record that this process is a client's, in case it has the process ID of a former publisher. */
+extern void listeners_exclude_client(void);
+
 /* Begin anew: the store's tables were replaced, and have other indexes. */
 extern void listeners_new_epoch(void);
 

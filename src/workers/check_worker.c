@@ -53,7 +53,7 @@ is_unjoined(void)
 	return standing_published() == STANDING_UNJOINED;
 }
 
-/* A suspicion must not wait for the raft worker, because damage can make that fail at each start. */
+/* A suspicion must not wait for the raft worker, which damage can make fail at each start. */
 static bool
 is_suspected_member(const CheckSchedule *schedule)
 {

@@ -273,7 +273,7 @@ tend_workers(void)
 				continue;
 			}
 			status_set_problem(WORKER_LAUNCHER, HEALTH_NO_WORKER_SLOT,
-							   "no free background worker slot: increase max_worker_processes");
+							   "no free background worker slot: increase max_worker_processes, first on any standbys");
 			ereport(LOG,
 					(errmsg("could not start the %s", entry->type),
 					 errhint("You might need to increase max_worker_processes.")));

@@ -39,11 +39,11 @@
  */
 #include "workers/worker_start.h"
 
-#include "access/detoast.h"
 #include "catalog/pg_type.h"
 #include "commands/async.h"
 #include "common/clock.h"
 #include "executor/spi.h"
+#include "ipc/local_commits.h"
 #include "ipc/read_index.h"
 #include "lib/stringinfo.h"
 #include "storage/checked_scan.h"
@@ -51,15 +51,13 @@
 #include "storage/key_store.h"
 #include "storage/history_jump.h"
 #include "storage/state_machine.h"
-#include "mb/pg_wchar.h"
 #include "miscadmin.h"
+#include "workers/notify_payload.h"
 #include "workers/notify_queue.h"
 #include "common/stats.h"
 #include "storage/ipc.h"
 #include "utils/builtins.h"
 #include "utils/hsearch.h"
-#include "utils/json.h"
-#include "utils/jsonb.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
@@ -70,9 +68,6 @@
  */
 #define BATCH_EVENTS	256
 #define BATCH_BYTES		(4 * 1024 * 1024)
-
-/* async.c's limit on a payload, which it does not export: fewer bytes than. */
-#define PAYLOAD_LIMIT	(BLCKSZ - NAMEDATALEN - 128)
 
 /* Between two looks whether sessions that must not hear more have ended. */
 #define END_MS			10
@@ -87,12 +82,6 @@
 #define BOOKMARK_MS		1000
 #define CONFIRM_POLL_MS	50
 
-/* What a payload needs besides the formatted parts, at most. */
-#define PAYLOAD_REST	sizeof("18446744073709551615\",\"last\":false}")
-
-/* With names of so many bytes, a payload fits even if each byte needs an escape. */
-#define SHORT_NAME		253
-
 #define SHAPE_BIT(shape)	(UINT64CONST(1) << (shape))
 
 /* An event on a channel, held back until the end of its transaction. */
@@ -100,10 +89,9 @@ typedef struct Notification
 {
 	char	   *channel;		/* NULL: no listeners, in these two */
 	char	   *key_channel;
-	char	   *head;			/* of the payload, up to "last" */
+	EventText	text;
+	uint64		previous;
 	bool		is_last;
-	char	   *key;
-	char	   *object;
 } Notification;
 
 /* The newest event of a channel that has listeners. */
@@ -114,15 +102,6 @@ typedef struct ChannelEntry
 	uint64		previous;
 	Notification *held;			/* of that event, while its transaction lasts */
 } ChannelEntry;
-
-/* The event that is being published. */
-typedef struct Event
-{
-	HeapTuple	row;
-	TupleDesc	desc;
-	uint64		index;
-	Scope		scope;			/* the narrowest one that includes it */
-} Event;
 
 /* The next bookmark. */
 static struct
@@ -136,6 +115,7 @@ static struct
 {
 	uint64		notified;		/* done up to this index, which had an event */
 	uint64		skipped;		/* events up to here may not have been published */
+	uint64		settled;		/* ordinary rows are visible for the events up to here */
 	uint64		shapes;			/* listeners_shapes() for this batch */
 	HTAB	   *channels;
 	ChannelEntry root;			/* of CHANNEL_PREFIX, which is not in the table */
@@ -143,44 +123,12 @@ static struct
 	bool		with_keys;		/* do the plans look for objects of API servers? */
 	SPIPlanPtr	events_plan;
 	SPIPlanPtr	previous_plan;
-	StringInfoData head;		/* of a payload, up to "previous" */
-	StringInfoData key;			/* what follows */
-	StringInfoData object;		/* what follows that, empty if it does not fit */
-	bool		object_formatted;
 	List	   *held;			/* Notifications of the current transaction, */
 	MemoryContext held_context; /* in this */
 	StringInfoData payload;
 	uint64		n_published;	/* notifications of this batch, */
 	uint64		n_bytes;		/* and the bytes of their payloads */
 }			worker;
-
-/*
- * Like store.object_events.  But if a key is overwritten with another object, the event has the
- * identity of the old one, whose readers may not see the new one.  Row-level security hides it
- * from them in the view; here the joins have to.
- */
-#define SAME_OBJECT(other) \
-	other ".origin = e.origin AND " other ".api_group = e.api_group AND " other ".kind = e.kind" \
-	" AND " other ".namespace IS NOT DISTINCT FROM e.namespace AND " other ".name = e.name"
-#define EVENTS_OF_SQL \
-	"SELECT resource_version, type, api_group, version, kind, namespace, name, object, ordinal," \
-	" NULL::text COLLATE \"C\" AS origin FROM store.events"
-#define EVENTS_OF_KEYS \
-	"SELECT e.revision, CASE WHEN e.deleted THEN 'DELETED' WHEN e.previous_value IS NULL" \
-	" THEN 'ADDED' ELSE 'MODIFIED' END COLLATE \"C\"," \
-	" e.api_group, e.kind_version, e.kind, e.namespace, e.name," \
-	" store.decode(CASE WHEN e.deleted THEN e.previous_value" \
-	" WHEN " SAME_OBJECT("k") " THEN k.value WHEN " SAME_OBJECT("n") " THEN n.previous_value END," \
-	" e.revision, e.api_group, e.kind_version, e.kind, e.namespace, e.name), e.ordinal, e.origin" \
-	" FROM store.key_events AS e" \
-	" LEFT JOIN store.keys AS k ON k.key = e.key AND k.mod_revision = e.revision" \
-	" LEFT JOIN LATERAL (SELECT * FROM store.key_events AS next" \
-	" WHERE next.key = e.key AND next.revision > e.revision ORDER BY next.revision LIMIT 1) AS n" \
-	" ON k.key IS NULL AND NOT e.deleted WHERE e.kind IS NOT NULL AND e.origin <> 'sql'"
-
-/* The origin of a SQL resource is null in these. */
-#define SQL_EVENTS	"(" EVENTS_OF_SQL ") AS event"
-#define ALL_EVENTS	"(" EVENTS_OF_SQL " UNION ALL " EVENTS_OF_KEYS ") AS event"
 
 /* ALL_EVENTS without the objects, whose joins the planner does not remove. */
 #define ALL_IDENTITIES \
@@ -196,20 +144,12 @@ static struct
 	" ORDER BY resource_version LIMIT $3) AS batch)" \
 	" ORDER BY resource_version, ordinal"
 #define PREVIOUS_QUERY(events) \
-	"SELECT resource_version FROM " events \
-	" WHERE resource_version > $1 AND resource_version <= $2" \
-	" AND CASE WHEN origin IS NULL THEN $3 ELSE $4 END AND coalesce(origin = $6, true)" \
-	" AND coalesce(api_group = $7, true) AND coalesce(kind = $8, $5 OR kind <> 'Secret')" \
-	" AND coalesce(coalesce(namespace, '') = $9, true)" \
-	" ORDER BY resource_version DESC LIMIT 1"
+	"SELECT resource_version FROM " events " WHERE " IN_SCOPE " ORDER BY resource_version DESC LIMIT 1"
 
 static void
 prepare_plans(void)
 {
 	Oid			range_types[] = {INT8OID, INT8OID, INT4OID};
-	Oid			scope_types[] = {
-		INT8OID, INT8OID, BOOLOID, BOOLOID, BOOLOID, TEXTOID, TEXTOID, TEXTOID, TEXTOID
-	};
 	bool		with_keys = key_store_has_objects();
 
 	if (worker.events_plan != NULL && worker.with_keys == with_keys)
@@ -220,89 +160,10 @@ prepare_plans(void)
 									 lengthof(range_types), range_types);
 	worker.previous_plan = SPI_prepare(with_keys ? PREVIOUS_QUERY(ALL_IDENTITIES) :
 									   PREVIOUS_QUERY(SQL_EVENTS),
-									   lengthof(scope_types), scope_types);
+									   N_SCOPE_ARGUMENTS, scope_argument_types);
 	if (worker.events_plan == NULL || worker.previous_plan == NULL ||
 		SPI_keepplan(worker.events_plan) != 0 || SPI_keepplan(worker.previous_plan) != 0)
 		elog(ERROR, "could not prepare the queries of the notify worker");
-}
-
-static void
-append_field(StringInfo to, const char *name, const char *value, int max_length)
-{
-	appendStringInfo(to, "\"%s\":", name);
-	if (value == NULL)
-		appendStringInfoString(to, "null");
-	else
-		escape_json(to, pnstrdup(value, pg_mbcliplen(value, strlen(value), max_length)));
-}
-
-static void
-format_key(const Event *event, int max_length)
-{
-	static const char *const fields[] = {"group", "version", "kind", "namespace", "name"};
-
-	resetStringInfo(&worker.key);
-	appendStringInfoChar(&worker.key, ',');
-	append_field(&worker.key, "origin", event->scope.origin ? event->scope.origin : SQL_ORIGIN,
-				 max_length);
-	appendStringInfoString(&worker.key, ",\"key\":");
-	for (int i = 0; i < lengthof(fields); i++)
-	{
-		appendStringInfoChar(&worker.key, i == 0 ? '{' : ',');
-		append_field(&worker.key, fields[i], SPI_getvalue(event->row, event->desc, 3 + i),
-					 max_length);
-	}
-	appendStringInfoChar(&worker.key, '}');
-}
-
-static bool
-payload_fits(void)
-{
-	return worker.head.len + worker.key.len + worker.object.len + PAYLOAD_REST <= PAYLOAD_LIMIT;
-}
-
-/* Format the parts of the payload that all channels share. */
-static void
-format_event(const Event *event)
-{
-	bool		isnull;
-	int32		ordinal = DatumGetInt32(SPI_getbinval(event->row, event->desc, 9, &isnull));
-
-	resetStringInfo(&worker.head);
-	appendStringInfo(&worker.head,
-					 "{\"type\":\"%s\",\"resourceVersion\":\"" UINT64_FORMAT "\",\"ordinal\":%d,"
-					 "\"previous\":\"",
-					 SPI_getvalue(event->row, event->desc, 2), event->index, ordinal);
-	resetStringInfo(&worker.object);
-	worker.object_formatted = false;
-
-	/* An etcd key full of control characters must not stop all notifications. */
-	format_key(event, INT_MAX);
-	if (!payload_fits())
-		format_key(event, SHORT_NAME);
-	Assert(payload_fits());
-}
-
-/* Format the object, once for all channels, unless it cannot fit. */
-static void
-format_object(HeapTuple row, TupleDesc desc)
-{
-	bool		isnull;
-	Datum		value = SPI_getbinval(row, desc, 8, &isnull);
-	Jsonb	   *object;
-
-	if (worker.object_formatted)
-		return;
-	worker.object_formatted = true;
-	if (isnull)
-		return;
-	if (toast_raw_datum_size(value) >= 2 * PAYLOAD_LIMIT)
-		return;
-	object = DatumGetJsonbP(value);
-	appendStringInfoString(&worker.object, ",\"object\":");
-	(void) JsonbToCString(&worker.object, &object->root, VARSIZE(object));
-	if (!payload_fits())
-		resetStringInfo(&worker.object);
 }
 
 /* Send worker.payload. */
@@ -316,29 +177,29 @@ notify(const char *channel)
 }
 
 static void
-publish(const char *channel, const Notification *held, const char *object)
+publish(const char *channel, const Notification *held, bool with_object)
 {
 	if (channel == NULL)
 		return;
-	resetStringInfo(&worker.payload);
-	appendStringInfo(&worker.payload, "%s%s%s%s}", held->head, held->is_last ? "true" : "false",
-					 held->key, object);
+	payload_of_event(&worker.payload, &held->text, held->previous, held->is_last, with_object);
 	notify(channel);
 }
 
 /* Hold back the formatted event for a channel, its twin without objects, or both. */
 static Notification *
-hold(const char *channel, const char *key_channel, uint64 previous)
+hold(const char *channel, const char *key_channel, Event *event, uint64 previous)
 {
+	const EventText *text = payload_format(event, channel != NULL);
 	MemoryContext old = MemoryContextSwitchTo(worker.held_context);
 	Notification *held = palloc(sizeof(Notification));
 
 	held->channel = channel ? pstrdup(channel) : NULL;
 	held->key_channel = key_channel ? pstrdup(key_channel) : NULL;
-	held->head = psprintf("%s" UINT64_FORMAT "\",\"last\":", worker.head.data, previous);
+	held->text = (EventText) {
+		pstrdup(text->head), pstrdup(text->key), channel ? pstrdup(text->object) : NULL
+	};
+	held->previous = previous;
 	held->is_last = true;
-	held->key = pstrdup(worker.key.data);
-	held->object = channel ? pstrdup(worker.object.data) : NULL;
 	worker.held = lappend(worker.held, held);
 	MemoryContextSwitchTo(old);
 	return held;
@@ -353,8 +214,8 @@ publish_held(void)
 	{
 		const Notification *held = lfirst(lc);
 
-		publish(held->channel, held, held->object);
-		publish(held->key_channel, held, "");
+		publish(held->channel, held, true);
+		publish(held->key_channel, held, false);
 	}
 	worker.held = NIL;
 	MemoryContextReset(worker.held_context);
@@ -405,23 +266,11 @@ look_up_previous(const Scope *scope, uint64 index)
 	uint64		floor = pg_atomic_read_u64(&progress->resume_floor);
 	uint64		low = index > LOOK_BACK ? index - LOOK_BACK : 0;
 	uint64		found = 0;
-	const char *fields[] = {scope->origin, scope->api_group, scope->kind, scope->namespace};
-	Datum		args[5 + lengthof(fields)] = {
-		Int64GetDatum((int64) low), Int64GetDatum((int64) index - 1),
-		BoolGetDatum((scope->sources & SOURCE_SQL) != 0),
-		BoolGetDatum((scope->sources & SOURCE_API) != 0), BoolGetDatum(scope->with_secrets)
-	};
-	char		nulls[lengthof(args)];
+	Datum		args[N_SCOPE_ARGUMENTS];
+	char		nulls[N_SCOPE_ARGUMENTS];
 	bool		isnull;
 
-	memset(nulls, ' ', sizeof(nulls));
-	for (int i = 0; i < lengthof(fields); i++)
-	{
-		if (fields[i] == NULL)
-			nulls[5 + i] = 'n';
-		else
-			args[5 + i] = CStringGetTextDatum(fields[i]);
-	}
+	scope_arguments(scope, low, index - 1, args, nulls);
 	if (SPI_execute_plan(worker.previous_plan, args, nulls, true, 1) != SPI_OK_SELECT)
 		elog(ERROR, "could not read the history of a channel");
 	if (SPI_processed == 1)
@@ -483,7 +332,7 @@ update_shapes(void)
 
 /* Publish an event on a channel, with and without the object, if it has listeners. */
 static void
-publish_on(const char *channel, int shape, const Scope *scope, const Event *event)
+publish_on(const char *channel, int shape, const Scope *scope, Event *event)
 {
 	bool		is_root = (strcmp(channel, CHANNEL_PREFIX) == 0);
 	bool		whole = listeners_has(channel);
@@ -499,21 +348,17 @@ publish_on(const char *channel, int shape, const Scope *scope, const Event *even
 		return;
 	}
 
-	if (worker.key.len == 0)
-		format_event(event);
-	if (whole)
-		format_object(event->row, event->desc);
 	entry = is_root ? &worker.root : find_channel(channel, shape, scope, event->index);
 	if (entry->previous == event->index)
 		entry->held->is_last = false;
-	entry->held = hold(whole ? channel : NULL, key_only ? with_key : NULL,
+	entry->held = hold(whole ? channel : NULL, key_only ? with_key : NULL, event,
 					   is_root ? worker.notified : entry->previous);
 	entry->previous = event->index;
 }
 
 /* Publish an event on PREFIX, PREFIX.KIND and PREFIX.KIND.NAMESPACE. */
 static void
-publish_on_plain(const char *prefix, int shape, Sources sources, const Event *event)
+publish_on_plain(const char *prefix, int shape, Sources sources, Event *event)
 {
 	Scope		scope = {.sources = sources, .with_secrets = true};
 	char		of_kind[NAMEDATALEN];
@@ -536,16 +381,8 @@ publish_on_plain(const char *prefix, int shape, Sources sources, const Event *ev
 static void
 publish_event(HeapTuple row, TupleDesc desc, uint64 index)
 {
-	const char *namespace = SPI_getvalue(row, desc, 6);
-	Event		event = {row, desc, index};
+	Event		event = event_of_row(row, desc);
 
-	event.scope.origin = SPI_getvalue(row, desc, 10);
-	event.scope.sources = event.scope.origin == NULL ? SOURCE_SQL : SOURCE_API;
-	event.scope.api_group = SPI_getvalue(row, desc, 3);
-	event.scope.kind = SPI_getvalue(row, desc, 5);
-	event.scope.namespace = namespace ? namespace : "";
-
-	worker.key.len = 0;			/* nothing is formatted yet */
 	publish_on_plain(CHANNEL_PREFIX, CHANNEL_PLAIN, SOURCE_ALL, &event);
 	publish_on_plain(CHANNEL_SQL_PREFIX, CHANNEL_PLAIN_SQL, SOURCE_SQL, &event);
 	for (int shape = 0; shape < CHANNEL_SCOPED_SHAPES; shape++)
@@ -664,6 +501,14 @@ publish_batch(void)
 		status_clear_problem(PROBLEM_QUEUE);
 		return -1;
 	}
+
+	/* Wait once for all events so far, so that a backlog does not wait again for each batch. */
+	if (worker.settled <= worker.notified)
+	{
+		local_commits_await(last_event);
+		worker.settled = last_event;
+	}
+	last_event = worker.settled;
 	delay = begin_publishing("publishing events");
 	if (delay > 0)
 		return delay;
@@ -744,11 +589,7 @@ publish_bookmark(void)
 	delay = begin_publishing("publishing a bookmark");
 	if (delay > 0)
 		return delay;
-	resetStringInfo(&worker.payload);
-	appendStringInfo(&worker.payload,
-					 "{\"type\":\"BOOKMARK\",\"resourceVersion\":\"" UINT64_FORMAT "\","
-					 "\"previous\":\"" UINT64_FORMAT "\",\"last\":true}",
-					 complete, worker.skipped);
+	payload_of_bookmark(&worker.payload, complete, worker.skipped);
 	notify(CHANNEL_OF_BOOKMARKS);
 	worker_commit();
 	bookmark.question = bookmark.index = 0;
@@ -763,9 +604,7 @@ open_notifier(void)
 
 	worker.channels = hash_create("store channels", 64, &control, HASH_ELEM | HASH_STRINGS);
 	worker.max_channels = MIN_CHANNELS;
-	initStringInfo(&worker.head);
-	initStringInfo(&worker.key);
-	initStringInfo(&worker.object);
+	listeners_add_publisher();
 	initStringInfo(&worker.payload);
 	worker.held_context = AllocSetContextCreate(CurrentMemoryContext, "store notifications",
 												ALLOCSET_DEFAULT_SIZES);

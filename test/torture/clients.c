@@ -204,6 +204,23 @@ write_statement(Self *self, const Operation *operation, const char **params, int
 	return "SELECT op, resource_version FROM store.create($1::jsonb)";
 }
 
+/* The same through the view, for a write without an expected version; NULL for others. */
+static const char *
+view_statement(const Operation *operation)
+{
+	if (operation->verb == VERB_TXN || operation->parts[0].kind == PART_IF_VERSION)
+		return NULL;
+	if (operation->verb == VERB_DELETE)
+		return "DELETE FROM store.writable_resources"
+			" WHERE (kind, namespace, name) = ('ConfigMap', 'torture', $1) RETURNING 'Done', 0";
+	if (operation->verb == VERB_CREATE)
+		return "INSERT INTO store.writable_resources (object) VALUES ($1)"
+			" RETURNING 'Done', resource_version";
+	return "INSERT INTO store.writable_resources (object) VALUES ($1)"
+		" ON CONFLICT (api_group, version, kind, namespace, name)"
+		" DO UPDATE SET object = excluded.object RETURNING 'Done', resource_version";
+}
+
 /* ------------------------------------------------------------------------
  * What came of it
  * ------------------------------------------------------------------------
@@ -240,9 +257,22 @@ take_error(Operation *operation, const Answer *answer)
 static void
 take_write(Self *self, Operation *operation, const Answer *answer)
 {
-	const char *done = PQgetvalue(answer->result, 0, 0);
+	const char *done;
 
+	/* "DELETE 0" from the view says the same as a read that finds nothing. */
+	if (PQntuples(answer->result) == 0)
+	{
+		operation->verb = VERB_GET;
+		operation->scope = operation->parts[0].key;
+		operation->n_parts = 0;
+		self->versions[operation->scope] = 0;
+		return;
+	}
+	done = PQgetvalue(answer->result, 0, 0);
 	operation->index = strtoll(PQgetvalue(answer->result, 0, 1), NULL, 10);
+	if (strncmp(PQcmdStatus(answer->result), "DELETE", strlen("DELETE")) == 0)
+		operation->index = strtoll(PQparameterStatus(self->client.conn, "store.committed_version"),
+								   NULL, 10);
 	if (operation->index > self->heard)
 		self->heard = operation->index;
 	if (strcmp(done, "Else") == 0)
@@ -320,10 +350,17 @@ write_something(Self *self, Operation *operation)
 	const char *params[2];
 	int			n_params;
 	const char *sql;
+	bool		through_view;
 	Answer		answer;
 
 	draw_write(self, operation);
 	sql = write_statement(self, operation, params, &n_params);
+	through_view = view_statement(operation) != NULL && random_one_in(&self->random, 3);
+	if (through_view)
+	{
+		sql = view_statement(operation);
+		n_params = 1;
+	}
 	operation->begin_us = now_us();
 	if (!torture.patient && random_one_in(&self->random, 200))
 		answer = hang_up(self, sql, n_params, params);
@@ -332,6 +369,10 @@ write_something(Self *self, Operation *operation)
 	operation->end_us = now_us();
 	if (answer.ending == ENDED_WELL)
 		take_write(self, operation, &answer);
+
+	/* The view stops repeating a statement at store.request_timeout, with nothing written. */
+	else if (through_view && strcmp(answer.sqlstate, "40001") == 0)
+		snprintf(answer.sqlstate, sizeof(answer.sqlstate), "RS503");
 	return answer;
 }
 

@@ -15,7 +15,8 @@ my $COMPARE = q{SELECT problem FROM store.check_integrity('{peers}')};
 my $OUTVOTED = q{its history differs from the majority's};
 my $DAMAGED = 'SELECT cases > 0 OR damaged FROM store.integrity';
 my $INSIST = 'SET allow_system_table_mods = on;';
-my $FIRST_VERSIONS = q{SELECT count(*) FROM store.events WHERE object #>> '{metadata,labels,v}' = 'one'};
+my $FIRST_VERSIONS =
+  q{SELECT count(*) FROM store.events WHERE object #>> '{metadata,labels,v}' = 'one'};
 
 fill($changed, 5, $_) for qw(one two);
 $cluster->wait_all_writable;

@@ -105,6 +105,7 @@ sub read_all
 All that comes until the server is ready for the next query, as a hash:
 
   rows      lists of values
+  tag       of the last command that completed
   sqlstate  of the error, if there was one
   text      all fields of errors and notices
   heard     notifications, each as [channel, payload]
@@ -123,6 +124,7 @@ sub answer
 		my $body = $self->read_all($length - 4) // last;
 
 		$self->{pid} = unpack('N', $body) if $type eq 'K';
+		$answer{tag} = unpack('Z*', $body) if $type eq 'C';
 		push @{ $answer{rows} }, read_row($body) if $type eq 'D';
 		push @{ $answer{rows} }, [$body] if $type eq 'd';    # of COPY
 		push @{ $answer{heard} }, [ split /\0/, substr($body, 4) ] if $type eq 'A';

@@ -9,7 +9,7 @@ use warnings;
 
 use Carp;
 use JSON::PP;
-use List::Util qw(all max shuffle);
+use List::Util qw(all any max shuffle);
 use POSIX      qw(WNOHANG);
 use PostgreSQL::Test::Utils;
 use Seed qw(seed);
@@ -42,8 +42,11 @@ my $hosts = sprintf 'host=%s port=%s dbname=postgres user=watcher',
 my %programs = (
 	watch_c => [ 'build/watch_example', $hosts, qw(ConfigMap shop) ],
 	watch_py => [ 'examples/watch.py', $hosts, qw(ConfigMap shop) ],
-	listen_c => [ 'build/listen_example', $hosts, qw(ConfigMap shop v1) ],
-	listen_py => [ 'examples/listen.py', $hosts, qw(ConfigMap shop v1) ]);
+	listen_c => [
+		'build/listen_example', 'store.ConfigMap.shop', $start,
+		map { $_->connstr('postgres') . ' user=watcher' } @nodes
+	],
+	listen_py => [ 'examples/listen.py', 'store.ConfigMap.shop', $start, $hosts ]);
 my @clients = (sort(keys %programs), 'watch_sql');
 my %pids;
 
@@ -67,9 +70,11 @@ sub start_client
 sub events_of
 {
 	my ($client) = @_;
+	my @lines = slurp_file(output_of($client)) =~ /^(.+)\n/mg;
 
-	return grep { !/^BOOKMARK/ }
-	  map { tr/"//dr =~ s/^(\d+)\|(\w+)\|/$2 $1 /r } slurp_file(output_of($client)) =~ /^(.+)\n/mg;
+	return map { join ' ', /"(?:type|resourceVersion)":"(\w+)"/g, /"name":"(\w+)"/ } @lines
+	  if $client =~ /^listen/;
+	return grep { !/^BOOKMARK/ } map { s/^(\d+)\|(\w+)\|/$2 $1 /r } @lines;
 }
 
 # psql stops at an error.  Start it again on the next member, as its user would.
@@ -115,10 +120,11 @@ sub all_have
 	my ($revision) = @_;
 
 	tend_psql();
-	return all { slurp_file(output_of($_)) =~ /^(?:\w+ $revision |$revision\|[AM])/m } @clients;
+	return all { any { /^\w+ $revision / } events_of($_) } @clients;
 }
 
-my $SESSIONS = q{FROM pg_stat_activity WHERE usename = 'watcher' AND query ~ 'store.watch'};
+my $SESSIONS =
+  q{FROM pg_stat_activity WHERE usename = 'watcher' AND query ~ 'store.(watch|listen)'};
 
 # End the clients' sessions on other members, until all are on this one.
 sub gather_on
@@ -285,6 +291,7 @@ else
 	survive('partition', $cluster->wait_for_leader);
 	survive($_, ($cluster->others($cluster->wait_for_leader))[0])
 	  for 'outbound partition', 'stalled apply worker', 'removal';
+	survive('crash', $_) for @nodes;
 }
 
 my $writer = WireClient->new($nodes[0]);

@@ -1,12 +1,10 @@
 # Notifications and store.watch_events() name the origin, position and end of a transaction.
-# Bookmarks go to those who ask for them, a silent channel warns, and the example clients
-# handle gaps and incomplete transactions.
+# Bookmarks go to those who ask for them, and a silent channel warns.
 
 use strict;
 use warnings;
 
 use Carp;
-use IPC::Run;
 use JSON::PP;
 use KeyObjects;
 use List::Util qw(any);
@@ -192,107 +190,6 @@ is_deeply(
 		  store.postgresql), $scoped),
 	[],
 	'other channels do not');
-like(($node->psql('template1', 'LISTEN "store.Pod"'))[2],
-	qr/WARNING.*in database "postgres"/s, 'another database warns');
-
-# ----------------------------------------------------------------------------
-# The example clients, while a stopped notify worker lets this test speak for it
-# ----------------------------------------------------------------------------
-
-my $worker = value(q{SELECT pid FROM pg_stat_activity WHERE backend_type = 'store notify worker'});
-my $SESSIONS = q{FROM pg_stat_activity WHERE usename = 'tenant'};
-my (%outputs, @runs);
-
-END { kill 'CONT', $worker if $worker; $_->signal('TERM') for @runs }
-
-sub wait_for_clients
-{
-	my ($what, $pattern) = @_;
-
-	StoreCluster::poll($what, sub { !any { slurp_file($_) !~ $pattern } values %outputs })
-	  or croak 'a client is stuck';
-	$node->poll_query_until('postgres',
-		"SELECT count(*) = 2 $SESSIONS AND state = 'idle' AND query ~ 'store.watch'")
-	  or croak 'a client does not listen';
-	return;
-}
-
-# Stop it between two transactions, where it holds no lock.
-sub stop_worker
-{
-	return StoreCluster::poll(
-		'the notify worker to be idle',
-		sub {
-			kill 'STOP', $worker;
-			my $waits = value("SELECT wait_event FROM pg_stat_activity WHERE pid = $worker");
-			return 1 if $waits eq 'Extension';
-			kill 'CONT', $worker;
-			return 0;
-		});
-}
-
-sub forge
-{
-	my ($payload, @channels) = @_;
-
-	rows("SELECT pg_notify('$_', '" . encode_json($payload) . "')") for @channels;
-	return;
-}
-
-rows(q{SELECT store.delete('ConfigMap', name, 'shop', 'v1') FROM unnest('{b,d}'::text[]) AS name});
-$start = value(q{SELECT resource_version - 1 FROM store.resources WHERE name = 'g'});
-for my $program ('build/listen_example', 'examples/listen.py')
-{
-	$outputs{$program} = "$PostgreSQL::Test::Utils::log_path/511_" . $program =~ s{.*/}{}r;
-	push @runs,
-	  IPC::Run::start(
-		[ $program, $node->connstr('postgres') . ' user=tenant', qw(ConfigMap shop v1) ],
-		'>', $outputs{$program}, '2>', "$outputs{$program}.err");
-}
-wait_for_clients('the current state', qr/\bg\b/);
-
-stop_worker();
-my $missed = put('ConfigMap/shop/missed');
-forge({ type => 'BOOKMARK', resourceVersion => "$missed", previous => "$missed", last => \1 },
-	'store/bookmarks');
-wait_for_clients('the gap to be filled', qr/missed/);
-
-my $half = put(qw(ConfigMap/shop/first ConfigMap/shop/second));
-my %key = (group => '', version => 'v1', kind => 'ConfigMap', namespace => 'shop', name => 'first');
-my %event = (type => 'ADDED', resourceVersion => "$half", previous => "$missed", last => \0);
-forge({ %event, key => \%key, object => { apiVersion => 'v1' } }, $scoped, "$scoped/key");
-wait_for_clients('the rest of a transaction, after the silence', qr/second/);
-kill 'CONT', $worker;
-
-rows(q{SELECT store.put(object('ConfigMap', 'shop', 'other') || '{"apiVersion": "v2"}')});
-rows(q{SELECT store.put(object('ConfigMap', 'shop', 'a","last":true'))});
-rows(q{SELECT store.put(object('ConfigMap', 'shop', 'large',
-	jsonb_build_object('data', jsonb_build_object('filler', repeat('x', 9000)))))});
-put('ConfigMap/shop/end');
-wait_for_clients('the last event', qr/\bend\b/);
-
-sub printed
-{
-	my ($program) = @_;
-
-	return map { s/(".*")$/JSON::PP->new->allow_nonref->decode($1)/er } split /\n/,
-	  slurp_file($outputs{$program}) if $program =~ /^build/;
-	return split /\n/, slurp_file($outputs{$program});
-}
-
-my @expected = rows(<<"SQL");
-SELECT type, resource_version, name FROM store.events
-WHERE resource_version > $start AND (version, kind, namespace) = ('v1', 'ConfigMap', 'shop')
-	AND type = 'ADDED' ORDER BY resource_version, ordinal
-SQL
-is_deeply([ printed($_) ], \@expected, "$_ prints each event once") for sort keys %outputs;
-
-$_->signal('STOP') for @runs;
-rows("SELECT pg_terminate_backend(pid, 60000) $SESSIONS");
-rows('SELECT store.compact(' . put('ConfigMap/shop/compacted') . ')');
-$_->signal('CONT') for @runs;
-wait_for_clients('a new list', qr/RELIST\n.*second/s);
-like(slurp_file($outputs{$_}), qr/RELIST\nADDED \d+ "?a.*compacted/s, "$_ relists after compaction")
-  for sort keys %outputs;
+is(($node->psql('template1', 'LISTEN "store.pods"'))[2], '', 'another database does not warn');
 
 done_testing();

@@ -1,0 +1,282 @@
+/*-------------------------------------------------------------------------
+ *
+ * view_autocommit.c
+ *	  Runs a write to store.writable_resources that is a transaction by itself.
+ *
+ * A table makes such a statement wait for a concurrent writer, and then evaluates it again.
+ * The view has no locks, so the statement commits the store's writes at its own end, and is run
+ * again after a conflict.  Its result rows are kept back meanwhile.  RETURNING is evaluated
+ * again after the commit, so that it shows the uid and resource version that were assigned.
+ *
+ * This is only for statements that write nothing else.  There is then nothing to roll back,
+ * and no deferred constraint can fail after the store has committed.
+ *
+ * Copyright (c) 2026, store contributors
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "api/view_autocommit.h"
+
+#include "access/xact.h"
+#include "api/pending_writes.h"
+#include "api/view_row.h"
+#include "commands/prepare.h"
+#include "common/clock.h"
+#include "common/compat.h"
+#include "common/release.h"
+#include "miscadmin.h"
+#include "tcop/pquery.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+
+/* Nothing here needs Kerberos' headers. */
+#undef ENABLE_GSS
+#include "libpq/libpq.h"
+
+/* The inputs of RETURNING, in the order in which they are restored.  Two can be the same slot. */
+enum
+{
+	SLOT_SOURCE,
+	SLOT_OLD,
+	SLOT_ROW,					/* without "returning", the result row */
+	N_SLOTS
+};
+
+typedef struct KeptRows
+{
+	DestReceiver pub;
+	Tuplestorestate *tuples;	/* for each row, those of the slots that exist */
+	uint64		n_rows;
+	ProjectionInfo *returning;	/* NULL: the results are final */
+	TupleTableSlot *slots[N_SLOTS];
+} KeptRows;
+
+/* ------------------------------------------------------------------------
+ * Which statements
+ * ------------------------------------------------------------------------
+ */
+
+static PlannedStmt *
+only_statement(Portal portal)
+{
+	return PortalIsValid(portal) && portal->status == PORTAL_ACTIVE &&
+		list_length(portal->stmts) == 1 ? linitial(portal->stmts) : NULL;
+}
+
+/* A statement of the client runs in the unnamed portal, or in one that its EXECUTE has made. */
+static bool
+is_from_client(const QueryDesc *query)
+{
+	const PlannedStmt *sent = only_statement(GetPortalByName(""));
+	const PreparedStatement *prepared;
+
+	if (sent == query->plannedstmt)
+		return true;
+	if (sent == NULL || sent->utilityStmt == NULL || !IsA(sent->utilityStmt, ExecuteStmt) ||
+		only_statement(ActivePortal) != query->plannedstmt || ActivePortal->visible)
+		return false;
+	prepared = FetchPreparedStatement(((ExecuteStmt *) sent->utilityStmt)->name, false);
+	return prepared != NULL && strcmp(prepared->plansource->query_string, query->sourceText) == 0;
+}
+
+static bool
+writes_only_view(const QueryDesc *query)
+{
+	foreach_ptr(ResultRelInfo, target, query->estate->es_opened_result_relations)
+	{
+		if (!release_owns_relation(RelationGetRelid(target->ri_RelationDesc), VIEW_NAME) ||
+			target->ri_TrigDesc == NULL || target->ri_TrigDesc->numtriggers != 1)
+			return false;
+	}
+	return query->estate->es_opened_result_relations != NIL;
+}
+
+bool
+view_autocommit_applies(const QueryDesc *query)
+{
+	return !IsTransactionBlock() && !pending_writes_exist() && writes_only_view(query) &&
+		is_from_client(query);
+}
+
+/*
+ * In the extended protocol, only Sync ends the transaction; a pipeline sends more statements first.
+ * A client cannot expect a result before it has sent another message, so waiting for one is safe.
+ */
+static bool
+ends_transaction(void)
+{
+	int			next;
+
+	if (TransactionIdIsValid(GetTopTransactionIdIfAny()))
+		return false;
+	if (GetPortalByName("")->cplan == NULL)
+		return true;
+	pq_startmsgread();
+	next = pq_peekbyte();
+	pq_endmsgread();
+	return next == 'S';
+}
+
+/* ------------------------------------------------------------------------
+ * Result rows
+ * ------------------------------------------------------------------------
+ */
+
+static bool
+keep_row(TupleTableSlot *result, DestReceiver *self)
+{
+	KeptRows   *kept = (KeptRows *) self;
+	const ExprContext *inputs = kept->returning ? kept->returning->pi_exprContext : NULL;
+
+	kept->slots[SLOT_SOURCE] = inputs ? inputs->ecxt_outertuple : NULL;
+	kept->slots[SLOT_OLD] = inputs ? context_old_row(inputs) : NULL;
+	kept->slots[SLOT_ROW] = inputs ? inputs->ecxt_scantuple : result;
+	for (int i = 0; i < N_SLOTS; i++)
+	{
+		if (kept->slots[i] != NULL)
+			tuplestore_puttupleslot(kept->tuples, kept->slots[i]);
+	}
+	kept->n_rows++;
+	return true;
+}
+
+static void
+start_keeping(DestReceiver *self, int operation, TupleDesc desc)
+{
+}
+
+static void
+stop_keeping(DestReceiver *self)
+{
+}
+
+bool
+view_autocommit_is_repeating(const QueryDesc *query)
+{
+	return query->dest != NULL && query->dest->receiveSlot == keep_row;
+}
+
+static TupleTableSlot *
+return_committed(const KeptRows *kept)
+{
+	ExprContext *inputs = kept->returning->pi_exprContext;
+	MemoryContext caller = MemoryContextSwitchTo(inputs->ecxt_per_tuple_memory);
+	Row			row = view_row_of_slot(kept->slots[SLOT_ROW]);
+	ResourceKey key = view_row_key(&row);
+	const StoredObject *committed = pending_writes_committed(&key);
+
+	if (committed != NULL)
+	{
+		row = view_row_make(&key, committed);
+		view_row_store(&row, kept->slots[SLOT_ROW]);
+	}
+	MemoryContextSwitchTo(caller);
+	inputs->ecxt_outertuple = kept->slots[SLOT_SOURCE];
+	inputs->ecxt_scantuple = kept->slots[SLOT_ROW];
+	return ExecProject(kept->returning);
+}
+
+static void
+deliver(const KeptRows *kept, const QueryDesc *attempt, DestReceiver *client)
+{
+	TupleTableSlot *readers[N_SLOTS] = {0};
+
+	for (int i = 0; i < N_SLOTS; i++)
+	{
+		if (kept->slots[i] != NULL)
+			readers[i] = ExecInitExtraTupleSlot(attempt->estate,
+												kept->slots[i]->tts_tupleDescriptor,
+												&TTSOpsMinimalTuple);
+	}
+	client->rStartup(client, attempt->operation, attempt->tupDesc);
+	for (uint64 n = 0; n < kept->n_rows; n++)
+	{
+		if (kept->returning != NULL)
+			ResetExprContext(kept->returning->pi_exprContext);
+		for (int i = 0; i < N_SLOTS; i++)
+		{
+			if (readers[i] != NULL &&
+				tuplestore_gettupleslot(kept->tuples, true, false, readers[i]))
+				ExecCopySlot(kept->slots[i], readers[i]);
+		}
+		(void) client->receiveSlot(kept->returning ? return_committed(kept) : kept->slots[SLOT_ROW],
+								   client);
+	}
+	client->rShutdown(client);
+}
+
+/* ------------------------------------------------------------------------
+ * Running
+ * ------------------------------------------------------------------------
+ */
+
+static void
+run_attempt(QueryDesc *attempt, KeptRows *kept, ExecutorRun_hook_type run)
+{
+	bool		execute_once pg_attribute_unused() = true;
+
+	tuplestore_clear(kept->tuples);
+	memset(kept->slots, 0, sizeof(kept->slots));
+	kept->n_rows = 0;
+	if (attempt->operation == CMD_INSERT || attempt->operation == CMD_UPDATE)
+		kept->returning =
+			castNode(ModifyTableState, attempt->planstate)->resultRelInfo->ri_projectReturning;
+	run(attempt, ForwardScanDirection, 0 EXECUTE_ONCE_ARGUMENT);
+
+	/* ExecutorFinish() would complete the CTEs only after the commit. */
+	foreach_ptr(PlanState, cte, attempt->estate->es_auxmodifytables)
+	{
+		TupleTableSlot *row;
+
+		do
+		{
+			ResetPerTupleExprContext(attempt->estate);
+			row = ExecProcNode(cte);
+		} while (!TupIsNull(row));
+	}
+}
+
+static void
+end_repetition(QueryDesc *attempt)
+{
+	ExecutorFinish(attempt);
+	ExecutorEnd(attempt);
+	FreeQueryDesc(attempt);
+}
+
+void
+view_autocommit_run(QueryDesc *query, ExecutorRun_hook_type run)
+{
+	MemoryContext caller = MemoryContextSwitchTo(query->estate->es_query_cxt);
+	uint64		deadline = monotonic_ms() + store_request_timeout;
+	DestReceiver *client = query->dest;
+	QueryDesc  *attempt = query;
+	KeptRows   *kept = palloc0(sizeof(KeptRows));
+
+	kept->pub = (DestReceiver) {
+		keep_row, start_keeping, stop_keeping, stop_keeping, DestTuplestore
+	};
+	kept->tuples = tuplestore_begin_heap(false, false, work_mem);
+	query->dest = &kept->pub;
+	for (;;)
+	{
+		run_attempt(attempt, kept, run);
+		if (!ends_transaction() ||
+			pending_writes_commit(!IsolationUsesXactSnapshot() && monotonic_ms() < deadline))
+			break;
+		if (attempt != query)
+			end_repetition(attempt);
+		attempt = CreateQueryDesc(query->plannedstmt, query->sourceText, GetActiveSnapshot(),
+								  InvalidSnapshot, &kept->pub, query->params, query->queryEnv, 0);
+		ExecutorStart(attempt, 0);
+	}
+
+	query->dest = client;
+	query->estate->es_processed = attempt->estate->es_processed;
+	if (query->operation == CMD_SELECT || query->plannedstmt->hasReturning)
+		deliver(kept, attempt, client);
+	if (attempt != query)
+		end_repetition(attempt);
+	tuplestore_end(kept->tuples);
+	MemoryContextSwitchTo(caller);
+}

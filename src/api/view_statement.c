@@ -1,0 +1,254 @@
+/*-------------------------------------------------------------------------
+ *
+ * view_statement.c
+ *	  The running statements that write or lock rows of store.writable_resources.
+ *
+ * The view's trigger sees one row at a time.  These executor hooks do what concerns the whole
+ * statement: they give it a current snapshot (view_snapshot.c), let the trigger find its
+ * ON CONFLICT clause, and repeat it after a conflict (view_autocommit.c).
+ *
+ * Copyright (c) 2026, store contributors
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "api/view_statement.h"
+
+#include "access/xact.h"
+#include "api/api.h"
+#include "api/hooks.h"
+#include "api/view_autocommit.h"
+#include "api/view_row.h"
+#include "api/view_snapshot.h"
+#include "catalog/objectaccess.h"
+#include "catalog/pg_namespace.h"
+#include "catalog/pg_proc.h"
+#include "common/compat.h"
+#include "common/release.h"
+#include "lib/ilist.h"
+#include "utils/lsyscache.h"
+#include "utils/rel.h"
+
+/* It lives as long as the executor's memory. */
+typedef struct ViewStatement
+{
+	dlist_node	link;
+	EState	   *estate;
+	PlanState  *top;
+	bool		has_side_effects;	/* or might have: it calls a volatile function */
+	MemoryContextCallback unlink;
+} ViewStatement;
+
+static ExecutorStart_hook_type prev_executor_start_hook = NULL;
+static ExecutorRun_hook_type prev_executor_run_hook = NULL;
+static object_access_hook_type prev_object_access_hook = NULL;
+
+/* The newest is first. */
+static dlist_head statements = DLIST_STATIC_INIT(statements);
+
+/* The executor announces each function of a plan when it starts. */
+static bool is_counting = false;
+static uint64 n_volatile_calls = 0;
+
+/* ------------------------------------------------------------------------
+ * For the trigger
+ * ------------------------------------------------------------------------
+ */
+
+/* Each plan node has its own copy of the relation's triggers. */
+static bool
+has_fired(const PlanState *state, const TriggerData *trigger)
+{
+	const TriggerDesc *triggers = state != NULL && IsA(state, ModifyTableState) ?
+		((const ModifyTableState *) state)->resultRelInfo->ri_TrigDesc : NULL;
+
+	for (int i = 0; triggers != NULL && i < triggers->numtriggers; i++)
+	{
+		if (&triggers->triggers[i] == trigger->tg_trigger)
+			return true;
+	}
+	return false;
+}
+
+ModifyTableState *
+view_statement_of(const TriggerData *trigger)
+{
+	dlist_iter	iterator;
+
+	dlist_foreach(iterator, &statements)
+	{
+		const ViewStatement *statement = dlist_container(ViewStatement, link, iterator.cur);
+
+		if (has_fired(statement->top, trigger))
+			return (ModifyTableState *) statement->top;
+		foreach_ptr(PlanState, state, statement->estate->es_auxmodifytables)
+		{
+			if (has_fired(state, trigger))
+				return (ModifyTableState *) state;
+		}
+	}
+	return NULL;
+}
+
+OnConflictAction
+view_conflict_action(const ModifyTableState *insert)
+{
+	return insert != NULL ? ((ModifyTable *) insert->ps.plan)->onConflictAction : ONCONFLICT_NONE;
+}
+
+/* The executor has prepared these expressions as for a table. */
+bool
+view_conflict_update(ModifyTableState *insert, Row *existing, Row *excluded, Row *updated)
+{
+	OnConflictSetState *clause = insert->resultRelInfo->ri_onConflict;
+	ExprContext *context = insert->ps.ps_ExprContext;
+	bool		holds;
+
+	context->ecxt_scantuple = clause->oc_Existing;
+	context->ecxt_innertuple = ExecGetReturningSlot(insert->ps.state, insert->resultRelInfo);
+	context->ecxt_outertuple = NULL;
+	view_row_store(existing, context->ecxt_scantuple);
+	view_row_store(excluded, context->ecxt_innertuple);
+	holds = ExecQual(clause->oc_WhereClause, context);
+	if (holds)
+		*updated = view_row_of_slot(ExecProject(clause->oc_ProjInfo));
+	ExecClearTuple(context->ecxt_scantuple);
+	ExecClearTuple(context->ecxt_innertuple);
+	return holds;
+}
+
+/* ------------------------------------------------------------------------
+ * Hooks
+ * ------------------------------------------------------------------------
+ */
+
+static bool
+may_have_side_effects(Oid function)
+{
+	static const char *const harmless[] = {
+		"clock_timestamp", "gen_random_uuid", "random", "timeofday", "uuidv4", "uuidv7"
+	};
+
+	if (func_volatile(function) != PROVOLATILE_VOLATILE)
+		return false;
+	for (int i = 0; i < lengthof(harmless); i++)
+	{
+		if (get_func_namespace(function) == PG_CATALOG_NAMESPACE &&
+			strcmp(get_func_name(function), harmless[i]) == 0)
+			return false;
+	}
+	return !view_is_function(function, "lock_row");
+}
+
+static void
+on_object_access(ObjectAccessType access, Oid class, Oid object, int column, void *argument)
+{
+	if (prev_object_access_hook)
+		prev_object_access_hook(access, class, object, column, argument);
+	if (is_counting && access == OAT_FUNCTION_EXECUTE && may_have_side_effects(object))
+		n_volatile_calls++;
+}
+
+/* A write and FOR UPDATE both take a stronger lock on the view than a read does. */
+static bool
+writes_view(const PlannedStmt *plan)
+{
+	foreach_ptr(RangeTblEntry, entry, plan->rtable)
+	{
+		if (entry->relkind == RELKIND_VIEW && entry->rellockmode > AccessShareLock &&
+			release_owns_relation(entry->relid, VIEW_NAME))
+			return true;
+	}
+	return false;
+}
+
+static void
+unlink_statement(void *argument)
+{
+	dlist_delete(&((ViewStatement *) argument)->link);
+}
+
+static void
+start_executor(QueryDesc *query, int flags)
+{
+	(prev_executor_start_hook ? prev_executor_start_hook : standard_ExecutorStart) (query, flags);
+}
+
+static void
+start_statement(QueryDesc *query, int flags)
+{
+	bool		was_counting = is_counting;
+	uint64		n_before = n_volatile_calls;
+	ViewStatement *statement;
+
+	is_counting = true;
+	PG_TRY();
+	{
+		start_executor(query, flags);
+	}
+	PG_FINALLY();
+	{
+		is_counting = was_counting;
+	}
+	PG_END_TRY();
+
+	statement = MemoryContextAlloc(query->estate->es_query_cxt, sizeof(ViewStatement));
+	*statement = (ViewStatement) {
+		.estate = query->estate,
+		.top = query->planstate,
+		.has_side_effects = n_volatile_calls != n_before,
+		.unlink = {unlink_statement, statement}
+	};
+	dlist_push_head(&statements, &statement->link);
+	MemoryContextRegisterResetCallback(query->estate->es_query_cxt, &statement->unlink);
+}
+
+static void
+on_executor_start(QueryDesc *query, int flags)
+{
+	uint64		confirmed = 0;
+
+	/* The executor refuses a write in a read-only transaction. */
+	if ((flags & EXEC_FLAG_EXPLAIN_ONLY) != 0 || XactReadOnly || !writes_view(query->plannedstmt))
+	{
+		start_executor(query, flags);
+		return;
+	}
+
+	/* A repetition follows a conflict with a write that this member has applied. */
+	if (!view_autocommit_is_repeating(query))
+	{
+		api_check_member("a write to store." VIEW_NAME);
+		confirmed = api_barrier();
+	}
+	if (!IsolationUsesXactSnapshot())
+		view_snapshot_renew(query);
+	start_statement(query, flags);
+	if (IsolationUsesXactSnapshot())
+		view_snapshot_check(query, confirmed);
+}
+
+static void
+on_executor_run(QueryDesc *query, ScanDirection direction, uint64 count EXECUTE_ONCE_PARAMETER)
+{
+	ExecutorRun_hook_type run =
+		prev_executor_run_hook ? prev_executor_run_hook : standard_ExecutorRun;
+	const ViewStatement *newest = dlist_is_empty(&statements) ? NULL :
+		dlist_head_element(ViewStatement, link, &statements);
+
+	if (newest != NULL && newest->estate == query->estate && !newest->has_side_effects &&
+		view_autocommit_applies(query))
+		view_autocommit_run(query, run);
+	else
+		run(query, direction, count EXECUTE_ONCE_ARGUMENT);
+}
+
+void
+view_statement_init(void)
+{
+	prev_executor_start_hook = ExecutorStart_hook;
+	ExecutorStart_hook = on_executor_start;
+	prev_executor_run_hook = ExecutorRun_hook;
+	ExecutorRun_hook = on_executor_run;
+	prev_object_access_hook = object_access_hook;
+	object_access_hook = on_object_access;
+}
