@@ -118,11 +118,11 @@ class Machine:
         self.wipe()
         image.path.rename(self.data)
         # Real machines have the same paths, and listen on whatever address they have.
-        settings = self.data / "store.conf"
-        lines = settings.read_text().replace(str(image.directory), str(self.directory))
-        settings.write_text(
-            "".join(
-                line.replace(image.host, self.host) if "listen" in line.split()[0] else line
-                for line in lines.splitlines(keepends=True)
+        for settings in (self.data / "store.conf", self.data / "postgresql.conf"):
+            lines = settings.read_text().replace(str(image.directory), str(self.directory))
+            settings.write_text(
+                "".join(
+                    line.replace(image.host, self.host) if "listen" in line.split(" ")[0] else line
+                    for line in lines.splitlines(keepends=True)
+                )
             )
-        )

@@ -19,7 +19,7 @@ from storectl.database import Session
 from storectl.errors import CommandError
 from storectl.etcd.client import Etcd
 from storectl.etcd.messages import pb
-from storectl.host import configuration, creation, major_upgrade, server, supervisor
+from storectl.host import configuration, creation, major_upgrade, server, settings_files, supervisor
 from storectl.mirror import cutover, feed
 from storectl.mirror.follower import Follower
 from storectl.mirror.target import Checkpoint, Conflict, Target
@@ -206,8 +206,8 @@ class Guards(unittest.TestCase):
         text = "include = 'a.conf'\nwork_mem = '1MB'\ninclude = 'b.conf'\n"
         with tempfile.NamedTemporaryFile("w") as file:
             print(text, file=file, flush=True)
-            settings = configuration.read_settings(Path(file.name))
-        self.assertEqual(configuration.format_settings(settings).decode().partition("\n")[2], text)
+            settings = settings_files.read_settings(Path(file.name))
+        self.assertEqual(settings_files.format_settings(settings).decode(), text)
 
     def test_server_in_the_foreground_cannot_become_root_again(self):
         with patch.object(supervisor, "os", Mock(getuid=lambda: 70)) as system:

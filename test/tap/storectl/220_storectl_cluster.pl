@@ -119,22 +119,15 @@ like(succeeds(init('c'), 'init c'), qr/waits for .* a, b/, 'init does not block 
 system_or_bail('initdb', '-N', '-E', 'UTF8', '--locale=C', '-A', 'trust', $data{b});
 append_to_file("$data{b}/postgresql.conf",
 		"port = $port{b}\nunix_socket_directories = '$sockets'\n"
-	  . "shared_preload_libraries = 'auto_explain'\nmax_wal_size = 9GB\n"
-	  . "wal_buffers = 2MB\ncheckpoint_timeout = 1h\nbackend_flush_after = 2MB");
+	  . "shared_preload_libraries = 'auto_explain'\nmax_wal_size = 9GB");
 system_or_bail('pg_ctl', '-D', $data{b}, '-l', "$data{b}/server.log", 'start');
 sql('b', 'CREATE TABLE mine AS SELECT 42 AS answer');
 fails(init('b'), 5, qr/will get the cluster's TLS/, 'adopting a server needs confirmation');
 ok(!-e "$data{b}/store.conf", 'an unconfirmed init changes nothing');
 succeeds(init('b', '--yes'), 'init b');
 is(sql('b', 'TABLE mine; SHOW shared_preload_libraries; SHOW max_wal_size; SHOW min_wal_size'),
-	"42\nauto_explain,store\n9GB\n2GB", 'the server keeps its data and settings');
+	"42\nauto_explain,store\n9GB\n80MB", 'the server keeps its data and settings');
 like(succeeds(init('a'), 'init a'), qr/is ready/, 'the last init forms the cluster');
-is(join(' ', map { sql($_, 'SHOW checkpoint_timeout') } qw(a b)), '30s 1h',
-	'checkpoints are frequent unless the operator has spaced them');
-is(join(' ', map { sql($_, 'SHOW wal_buffers') } qw(a b)), '64MB 2MB',
-	'the WAL buffers are enlarged unless the operator has sized them');
-is(join(' ', map { sql($_, 'SHOW backend_flush_after') } qw(a b)), '1MB 2MB',
-	'vacuum starts its own writeback, at the interval that the operator may have set');
 is(etcd('a', 'admin', qw(put /app/k v)), "OK\n", 'etcdctl writes over verified TLS');
 
 my $status = healthy(qw(a b c));

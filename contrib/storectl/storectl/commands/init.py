@@ -2,8 +2,11 @@
 
   sudo storectl init certs/a
 
-Creates a server or adopts the one on the member's port, configures TLS, roles
-and production settings, and starts it.  An empty server gets data checksums.
+Creates a server or adopts the one on the member's port, configures TLS and
+roles, and starts it.  A server without other work also gets data checksums and
+the production settings.  The command stops before any change if it would break
+a standby or a publication.  --dry-run shows each change and its effect.
+
 Members can be initialized in any order; the cluster forms when the last one is.
 If the cluster already exists, the member joins it and gets its roles and grants.
 
@@ -21,7 +24,6 @@ from dataclasses import replace
 from datetime import datetime
 from functools import partial
 from pathlib import Path
-from tempfile import NamedTemporaryFile
 
 from cryptography import x509
 from psycopg2.sql import SQL, Identifier
@@ -35,7 +37,15 @@ from storectl.cluster.ping import Cause
 from storectl.cluster_id import succeeds
 from storectl.database import Session
 from storectl.errors import CommandError, Exit
-from storectl.host import checksums, configuration, creation, major_upgrade
+from storectl.host import (
+    checksums,
+    configuration,
+    creation,
+    major_upgrade,
+    neighbors,
+    preview,
+    tuning,
+)
 from storectl.host.server import Server, check_shell_safe
 from storectl.host.supervisor import Supervisor
 from storectl.output import confirm, progress, report, wait_for, warn
@@ -64,6 +74,7 @@ def configure(parser: ArgumentParser) -> None:
     add("--listen", metavar="ADDRESS", help="(default: the member's IP address, or * for a name)")
     add("-c", "--set", type=setting, action="append", default=[], help="a setting, as NAME=VALUE")
     add("--foreground", action="store_true", help="run the server until SIGINT or SIGTERM")
+    add("--dry-run", action="store_true", help="show the changes, and make none")
     arguments.define(parser, run, connects=False, confirms=True, waits=True)
 
 
@@ -83,8 +94,6 @@ def find_database(server: Server, name: str) -> Session | None:
 
 
 def confirm_adoption(server: Server, bundle: Bundle, options: Namespace) -> None:
-    if (server.data / "standby.signal").exists():
-        raise CommandError(f"the server in {server.data} is a standby")
     session = find_database(server, bundle.database) if server.is_running() else None
     if session and session.has_extension() and (name := state_of(session).name) != bundle.name:
         raise configuration.other_member_error(server, name, bundle)
@@ -108,26 +117,46 @@ def pending_restart(server: Server) -> str | None:
     return names
 
 
-def confirm_restart(server: Server, files: dict[Path, bytes], options: Namespace) -> None:
+def restart_reasons(server: Server, files: dict[Path, bytes]) -> list[str]:
     """Predict the restart, because a refused one must leave the files as they are."""
-    path = next(each for each in files if each.name == configuration.SETTINGS_FILE)
-    before = configuration.read_settings(path)
-    with NamedTemporaryFile() as planned:
-        planned.write(files[path])
-        planned.flush()
-        after = configuration.read_settings(Path(planned.name))
+    if not server.is_running():
+        return []
+    changes = configuration.changed_settings(server, files)
     fixed = server.connect("postgres").rows(
         "SELECT name, current_setting(name) AS value FROM pg_settings WHERE context = 'postmaster'"
     )
     names = {
         row["name"]
         for row in fixed
-        if after.get(row["name"]) not in (None, before.get(row["name"]), row["value"])
+        if row["name"] in changes and changes[row["name"]][1] != row["value"]
     }
     if pending := pending_restart(server):
         names.update(pending.split(", "))
-    if names:
-        confirm(options, f"The server will be restarted to change {', '.join(sorted(names))}.")
+    return sorted(names)
+
+
+def first_settings(server: Server, options: Namespace) -> dict[str, str]:
+    """Return the settings of the first run.  Only a server without other work is tuned."""
+    if configuration.is_configured(server):
+        return {}
+    given = dict(options.set)
+    tuned = {n: v for n, v in tuning.production_settings(server).items() if n not in given}
+    if tuned and not creation.is_new(server) and (reason := checksums.obstacle(server)):
+        progress(tuning.advice(tuned, reason))
+        tuned = {}
+    return {n: v for n, v in tuning.first_settings(server).items() if n not in given} | tuned
+
+
+def find_obstacles(
+    server: Server, bundle: Bundle, files: dict[Path, bytes], options: Namespace
+) -> list[CommandError]:
+    is_repeat = configuration.is_configured(server)
+    if (server.data / "standby.signal").exists():
+        return [] if is_repeat else [CommandError(f"the server in {server.data} is a standby")]
+    raised = neighbors.raised_settings(server, configuration.changed_settings(server, files))
+    if creation.is_new(server) or (is_repeat and not raised) or not checksums.obstacle(server):
+        return []
+    return neighbors.obstacles(server, bundle.database, raised, options)
 
 
 def confirm_trust(
@@ -215,12 +244,14 @@ def enroll(server: Server, bundle: Bundle, source: Bundle, options: Namespace) -
     wait_for(lambda: "the server is starting" if server.is_starting() else None, options.timeout)
     query = "SELECT string_agg(name, ', ') FROM pg_file_settings WHERE error IS NOT NULL"
     if names := server.connect("postgres").value(query):
-        path = server.directory / configuration.SETTINGS_FILE
-        raise CommandError(f"invalid value for {names}", f"Correct it with --set, or in {path}.")
+        hint = f"Correct it with --set, or in postgresql.conf or store.conf of {server.directory}."
+        raise CommandError(f"invalid value for {names}", hint)
     session = find_database(server, bundle.database)
     if session is None:
         create = SQL("CREATE DATABASE {} TEMPLATE template0 ENCODING 'UTF8' LOCALE 'C'")
         server.connect("postgres").rows(create.format(Identifier(bundle.database)))
+        comment = SQL("COMMENT ON DATABASE {} IS %s").format(Identifier(bundle.database))
+        server.connect("postgres").rows(comment, configuration.DATABASE_COMMENT)
         session = server.connect(bundle.database)
     major_upgrade.resume(server, session, bundle.name, options.upgraded_from)
     enrollment = Enrollment(session, bundle, source, partial(confirm, options), options.timeout)
@@ -251,6 +282,43 @@ def enroll(server: Server, bundle: Bundle, source: Bundle, options: Namespace) -
     report(options, result | {"data_directory": server.data}, f'member "{bundle.name}" {text}')
 
 
+def plan(
+    server: Server, source: Bundle, contents: dict[str, bytes], options: Namespace
+) -> tuple[Bundle, dict[Path, bytes]]:
+    """Return the bundle as it will be installed, and the files to write."""
+    bundle = replace(source, directory=configuration.certificate_directory(server, source.name))
+    if configuration.needs_relocation(server):  # only in a dry run
+        bundle = replace(source, directory=server.directory / configuration.CERTIFICATES)
+    installed_id = None
+    if configuration.is_configured(server):
+        installed_id = Bundle.load(bundle.directory).cluster_id
+        bundle = merge_installed(source, bundle, contents)
+    contents[DESCRIPTION] = replace(bundle, cluster_id=installed_id).encode()
+    files = {bundle.directory / name: content for name, content in contents.items()}
+    first = first_settings(server, options)
+    return bundle, files | configuration.plan(server, bundle, options, first)
+
+
+def dry_run(source: Bundle, contents: dict[str, bytes], options: Namespace) -> Exit:
+    server = creation.find_server(options.pgdata, options.bindir, source.member.port)
+    if server is None:
+        changes, errors = preview.of_new_server(source), []
+    else:
+        bundle, files = plan(server, source, contents, options)
+        errors = find_obstacles(server, bundle, files, options)
+        changes = preview.of_server(server, bundle, files, bool(restart_reasons(server, files)))
+    report(options, changes, preview.as_text(changes))
+    raise_all(errors)
+    return Exit.OK
+
+
+def raise_all(errors: list[CommandError]) -> None:
+    for error in errors[:-1]:
+        warn(f"{error}\n{error.hint}")
+    if errors:
+        raise errors[-1]
+
+
 def run(options: Namespace) -> Exit:
     if sys.platform != "linux":
         hint = "Copy the directory to that machine, and run this command there."
@@ -259,20 +327,16 @@ def run(options: Namespace) -> Exit:
     signing.check_member_bundle(source)
     # Read the bundle now: it may be unreadable once we are the server's owner.
     contents = {name: (source.directory / name).read_bytes() for name in MEMBER_FILES}
+    if options.dry_run:
+        return dry_run(source, contents, options)
     if options.pgdata and not options.foreground:
         check_shell_safe(options.pgdata.resolve())
     server = creation.open_server(
         options.pgdata, options.bindir, source.member.port, partial(confirm, options)
     )
     major_upgrade.prepare(server, source.name, options.upgraded_from)
-    bundle = replace(source, directory=configuration.certificate_directory(server, source.name))
-    installed_id = None
-    if configuration.is_configured(server):
-        installed_id = Bundle.load(bundle.directory).cluster_id
-        bundle = merge_installed(source, bundle, contents)
-    contents[DESCRIPTION] = replace(bundle, cluster_id=installed_id).encode()
-    files = {bundle.directory / name: content for name, content in contents.items()}
-    files |= configuration.plan(server, bundle, options)
+    bundle, files = plan(server, source, contents, options)
+    raise_all(find_obstacles(server, bundle, files, options))
 
     is_repeat = configuration.is_configured(server)
     if is_repeat:
@@ -281,8 +345,8 @@ def run(options: Namespace) -> Exit:
         warn_of_rotation(contents)
     if not is_repeat and not creation.is_new(server):
         confirm_adoption(server, bundle, options)
-    if is_repeat and not options.foreground and server.is_running():
-        confirm_restart(server, files, options)
+    if is_repeat and not options.foreground and (names := restart_reasons(server, files)):
+        confirm(options, f"The server will be restarted to change {', '.join(names)}.")
     configuration.install(server, files)
     creation.finish(server)
     if not (options.foreground and server.is_running()):

@@ -1,8 +1,10 @@
-"""The configuration of a member: store.conf, a block of pg_hba.conf, and its certificates.
+"""The configuration of a member: its settings, a block of pg_hba.conf, and its certificates.
 
-pg_upgradecluster copies postgresql.conf without the files that it includes, and changes the port
-there.  A Debian cluster therefore keeps its port in postgresql.conf, and store.conf and the
-certificates in a directory that belongs to no version, such as /etc/postgresql/store-a.
+store.conf has the store's own settings.  Those of PostgreSQL are edited in postgresql.conf.
+
+pg_upgradecluster copies postgresql.conf without the files that it includes.  A Debian cluster
+therefore keeps store.conf and the certificates in a directory that belongs to no version, such as
+/etc/postgresql/store-a.
 """
 
 import itertools
@@ -25,6 +27,7 @@ from storectl.bundle import (
 )
 from storectl.errors import CommandError
 from storectl.files import write_file
+from storectl.host import tuning
 from storectl.host.server import (
     DebianServer,
     Server,
@@ -32,80 +35,26 @@ from storectl.host.server import (
     debian_configuration_root,
     original_user,
 )
+from storectl.host.settings_files import (
+    DIRECTIVES,
+    SettingsFiles,
+    add_to_list,
+    format_settings,
+    quote,
+    read_settings,
+    unescape,
+)
+from storectl.output import warn
 
 SETTINGS_FILE = "store.conf"
 CERTIFICATES = "store-certs"
-HEADER = '# Written by "storectl init", which keeps the settings that you add.\n'
+DATABASE_COMMENT = 'created by "storectl init"'
+HEADER = b'# Written by "storectl init", which keeps the settings that you add.\n'
 INCLUDE = re.compile(rb"^include '((?:/.*/store-[^/]+/)?store\.conf)'(?=\r?$)", re.M)
-PORT = re.compile(rb"^([ \t]*port[ \t=]+)[^\s#]+", re.M | re.I)
-SETTING = re.compile(r"^[ \t]*([\w.]+)[ \t=]+(?:'((?:[^'\\\n]|''|\\.)*)'|([^\s#']+))", re.M)
-ESCAPE = re.compile(rb"''|\\([0-7]{1,3})|\\(.)")
-DIRECTIVES = ("include", "include_if_exists", "include_dir")
-LETTER_ESCAPES = {"b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t"}
 HBA_BLOCK = re.compile(rb"^# BEGIN storectl\n.*?^# END storectl\n", re.M | re.S)
-STORE_WORKERS = 11
-# Creating WAL segments stalls commits, so keep enough of them to recycle.
-WAL_MINIMUM_MB = {"min_wal_size": 2048, "max_wal_size": 4096}
-# With less, installing a Raft snapshot waits whenever a WAL segment is flushed.
-WAL_BUFFERS = "64MB"
-# A crashed member replays the WAL of at most 45 s.  Only PostgreSQL's defaults are replaced.
-CHECKPOINTS = {"checkpoint_timeout": ("300", "30s"), "checkpoint_completion_target": ("0.9", "0.5")}
-
-
-def unescape(quoted: str) -> str:
-    """Read a quoted value as PostgreSQL's DeescapeQuotedString() does."""
-
-    def meaning(match: re.Match[bytes]) -> bytes:
-        if match[1]:
-            return bytes([int(match[1], 8) % 256])
-        character = os.fsdecode(match[2] or b"'")
-        return os.fsencode(LETTER_ESCAPES.get(character, character))
-
-    return os.fsdecode(ESCAPE.sub(meaning, os.fsencode(quoted)).partition(b"\0")[0])
-
-
-def read_settings(path: Path) -> dict[str, str]:
-    """An include directive can be repeated, so its key is followed by a space and its file."""
-    text = os.fsdecode(path.read_bytes()) if path.exists() else ""
-    settings = {}
-    for name, quoted, bare in SETTING.findall(text):
-        name, value = name.lower(), bare or unescape(quoted)
-        settings[f"{name} {value}" if name in DIRECTIVES else name] = value
-    return settings
-
-
-def format_settings(settings: dict[str, str]) -> bytes:
-    letters = {character: f"\\{letter}" for letter, character in LETTER_ESCAPES.items()}
-    escapes = str.maketrans({"'": "''", "\\": "\\\\", **letters})
-    lines = (
-        f"{key.partition(' ')[0]} = '{value.translate(escapes)}'\n"
-        for key, value in settings.items()
-    )
-    return os.fsencode(HEADER + "".join(lines))
-
-
-def add_to_list(items: str, item: str) -> str:
-    present = {part.strip(' "') for part in items.split(",")}
-    return items if present & {item, "*"} else f"{items},{item}".lstrip(",")
-
-
-def initial_settings(server: Server) -> dict[str, str]:
-    """The production settings.  They are written once, so that the operator can change them."""
-    settings = {
-        "max_worker_processes": str(int(server.setting("max_worker_processes")) + STORE_WORKERS),
-    }
-    for name, minimum in WAL_MINIMUM_MB.items():
-        settings[name] = f"{max(minimum, int(server.setting(name)))}MB"
-    if server.setting("backend_flush_after") == "0":
-        settings["backend_flush_after"] = "1MB"
-    if server.setting("wal_buffers") == "-1":
-        settings["wal_buffers"] = WAL_BUFFERS
-    if all(server.setting(name) == default for name, (default, _) in CHECKPOINTS.items()):
-        settings |= {name: value for name, (_, value) in CHECKPOINTS.items()}
-    sockets = server.setting("unix_socket_directories")
-    if sockets == "/var/run/postgresql" and not os.access(sockets, os.W_OK):
-        settings["unix_socket_directories"] = "/tmp"
-    return settings
+REQUIRED = ("port", "fsync", "ssl", "ssl_ca_file", "ssl_cert_file", "ssl_key_file")
+# Release 0.3 wrote these to store.conf.
+MOVED = (*REQUIRED, *tuning.LISTS, *tuning.MINIMUMS, *tuning.OPTIONAL, "unix_socket_directories")
 
 
 def network_settings(server: Server, bundle: Bundle, listen: str | None) -> dict[str, str]:
@@ -187,38 +136,55 @@ def certificate_directory(server: Server, name: str) -> Path:
     return next(home / CERTIFICATES for home in homes if home / SETTINGS_FILE not in taken)
 
 
-def render(server: Server, home: Path, settings: dict[str, str], block: bytes) -> dict[Path, bytes]:
-    """Return the files that put settings into effect, in the order in which to write them."""
-    path = home / SETTINGS_FILE
-    main, hba = server.directory / "postgresql.conf", Path(server.setting("hba_file"))
-    text, rules = main.read_bytes(), hba.read_bytes()
+def render(
+    server: Server, home: Path, own: dict[str, str], settings: dict[str, str], block: bytes
+) -> dict[Path, bytes]:
+    """Return the files that put settings into effect, in the order in which to write them.
+
+    "own" is the previous content of store.conf, whose other lines are kept.
+    """
+    path, hba = home / SETTINGS_FILE, Path(server.setting("hba_file"))
+    files = SettingsFiles(server.directory, ignored=SETTINGS_FILE)
+    text, rules = files.main.read_bytes(), hba.read_bytes()
     target = SETTINGS_FILE if home == server.directory else str(path)
-    include = os.fsencode("include '" + target.replace("\\", "\\\\").replace("'", "''") + "'")
+    include = os.fsencode(f"include {quote(target)}")
     text, count = INCLUDE.subn(lambda _: include, text)
-    text += b"" if count else b"\n" + include + b"\n"
-    if isinstance(server, DebianServer) and "port" in settings:
-        port = os.fsencode(settings["port"])
-        text, count = PORT.subn(lambda match: match[1] + port, text)
-        text += b"" if count else b"port = " + port + b"\n"
-        settings = {name: value for name, value in settings.items() if name != "port"}
+    files.edited[files.main] = os.fsdecode(text + (b"" if count else b"\n" + include + b"\n"))
+
+    moved = {name: value for name, value in own.items() if name in MOVED}
+    own = {name: value for name, value in own.items() if name not in MOVED}
+    for name, value in (tuning.merge_hidden(server, moved, files.values()) | settings).items():
+        if name.startswith("store."):
+            own[name] = value
+        else:
+            own.pop(name, None)
+            files.set(name, value)
     return {
-        path: format_settings(settings),
+        path: HEADER + format_settings(own),
         # The operator may have narrowed the rules.
         hba: rules if HBA_BLOCK.search(rules) else block + rules,
-        main: text,
-    }
+    } | files.files()
 
 
-def read_relocated(path: Path, home: Path) -> dict[str, str]:
-    """Read a store.conf so that its paths hold in the directory home."""
-    settings = read_settings(path)
+def relocate(settings: dict[str, str], path: Path, home: Path) -> dict[str, str]:
+    """Make the paths of settings that belong to the store.conf at path hold in home."""
     certificates = Path(settings.get("ssl_cert_file", "")).parent
+    settings = dict(settings)
     for key, value in settings.items():
         if key.partition(" ")[0] in DIRECTIVES and home != path.parent:
             settings[key] = str(path.parent / value)
         elif certificates.name == CERTIFICATES and certificates != home / CERTIFICATES:
             settings[key] = value.replace(str(certificates), str(home / CERTIFICATES))
     return settings
+
+
+def read_relocated(
+    directory: Path, path: Path, home: Path
+) -> tuple[dict[str, str], dict[str, str]]:
+    """Return the settings of a store.conf, and those that init has put into postgresql.conf."""
+    own, marked = read_settings(path), SettingsFiles(directory, ignored=SETTINGS_FILE).marked()
+    both = relocate(marked | own, path, home)
+    return {name: both[name] for name in own}, {n: both[n] for n in marked if n not in own}
 
 
 def inherit(server: Server, directory: Path, data: Path) -> None:
@@ -237,11 +203,11 @@ def inherit(server: Server, directory: Path, data: Path) -> None:
         if name.startswith("store.") and name not in present
     }
     if missing:
-        files[automatic] = automatic.read_bytes() + format_settings(missing)[len(HEADER) :]
-    settings, hba = read_relocated(source, home), directory / "pg_hba.conf"
+        files[automatic] = automatic.read_bytes() + format_settings(missing)
+    (own, marked), hba = read_relocated(directory, source, home), directory / "pg_hba.conf"
     match = HBA_BLOCK.search(hba.read_bytes()) if hba.exists() else None
-    block = match[0] if match else hba_block(settings["store.database"])
-    install(server, files | render(server, home, settings, block))
+    block = match[0] if match else hba_block(own["store.database"])
+    install(server, files | render(server, home, own, marked, block))
 
 
 def other_member_error(server: Server, owner: str, bundle: Bundle) -> CommandError:
@@ -255,24 +221,49 @@ def other_member_error(server: Server, owner: str, bundle: Bundle) -> CommandErr
     return CommandError(f'{server.data} belongs to member "{owner}", not "{bundle.name}"', hint)
 
 
-def plan(server: Server, bundle: Bundle, options: Namespace) -> dict[Path, bytes]:
-    """Return the configuration files for a bundle that is about to be installed."""
+def plan(
+    server: Server, bundle: Bundle, options: Namespace, first: dict[str, str]
+) -> dict[Path, bytes]:
+    """Return the configuration files for a bundle that is about to be installed.
+
+    "first" has the settings for a server that is not configured yet.
+    """
     home = bundle.directory.parent
-    previous = read_relocated(home / SETTINGS_FILE, home) if is_configured(server) else {}
+    previous: dict[str, str] = {}
+    if is_configured(server):
+        previous, _ = read_relocated(server.directory, home / SETTINGS_FILE, home)
     if previous.get("store.node_name", bundle.name) != bundle.name:
         raise other_member_error(server, previous["store.node_name"], bundle)
     wanted = required_settings(server, bundle)
     if options.listen or not previous or Bundle.load(bundle.directory).member != bundle.member:
         wanted |= network_settings(server, bundle, options.listen)
     wanted |= dict(options.set)
-    for name, value in read_settings(server.data / "postgresql.auto.conf").items():
+    automatic = read_settings(server.data / "postgresql.auto.conf")
+    for name, value in automatic.items():
         if wanted.get(name, value) != value:
             hint = f"Move it to postgresql.conf, and run ALTER SYSTEM RESET {name}."
             raise CommandError(f"ALTER SYSTEM overrides the setting {name}", hint)
+    for name in first.keys() & automatic.keys():
+        warn(
+            f"ALTER SYSTEM has set {name}, so it stays {automatic[name]}; {first[name]} is advised"
+        )
+    # The list of release 0.3 may hide libraries, which render() adds.
+    if "shared_preload_libraries" in previous and "shared_preload_libraries" not in dict(
+        options.set
+    ):
+        previous["shared_preload_libraries"] = wanted.pop("shared_preload_libraries")
     # "storectl member" overrides this one on purpose, because a bundle may be out of date.
     declared = {"store.initial_cluster": ",".join(member.entry for member in bundle.members)}
-    settings = (previous or initial_settings(server)) | declared | wanted
-    return render(server, home, settings, hba_block(bundle.database))
+    settings = {name: first[name] for name in first if name not in automatic} | declared | wanted
+    return render(server, home, previous, settings, hba_block(bundle.database))
+
+
+def changed_settings(server: Server, files: dict[Path, bytes]) -> dict[str, tuple[str | None, str]]:
+    """Return the value in the configuration files before and after they are written."""
+    planned = SettingsFiles(server.directory)
+    planned.edited = {path: os.fsdecode(content) for path, content in files.items()}
+    before, after = SettingsFiles(server.directory).values(), planned.values()
+    return {name: (before.get(name), new) for name, new in after.items() if before.get(name) != new}
 
 
 def create_home(home: Path) -> None:

@@ -213,3 +213,22 @@ def open_server(
         raise CommandError("no data directory is given", "Use --pgdata.", Exit.USAGE)
     create_debian(bindir.parent.name, new_name, port)
     return open_debian(bindir.parent.name, new_name)
+
+
+def find_server(data: Path | None, bindir: Path | None, port: int | None) -> Server | None:
+    """Open the server that open_server() would, if it exists.  Without a port, find a member."""
+    data = data and data.resolve()
+    clusters = [
+        cluster
+        for cluster in sorted(debian_clusters(), key=lambda each: is_upgrade_source(each.data))
+        if (cluster.data.resolve() == data if data else cluster.port == str(port))
+        or (not data and not port and (cluster.directory / configuration.SETTINGS_FILE).exists())
+    ]
+    if len(clusters) > 1 and not port:
+        raise CommandError("this machine has several members", "Use --pgdata.", Exit.USAGE)
+    data = clusters[0].data if clusters else data
+    if data is None or not (data / "PG_VERSION").exists():
+        return None
+    if clusters:
+        return open_debian(clusters[0].version, clusters[0].name)
+    return open_directory(data, bindir)

@@ -23,7 +23,7 @@ DEBIAN_ROOT = Path("/usr/lib/postgresql")
 NEW_SERVER_OPTIONS = b'"synchronous_commit=off" "-c" "fsync=off" "-c" "full_page_writes=off"'
 
 
-def execute(*command: object, pass_fds: tuple[int, ...] = ()) -> str:
+def execute(*command: object, pass_fds: tuple[int, ...] = (), text: str = "") -> str:
     words = [str(word) for word in command]
     # The server options after pg_ctl's -o can hold a password.
     shown = ("..." if before == "-o" else word for before, word in pairwise(["", *words]))
@@ -32,7 +32,7 @@ def execute(*command: object, pass_fds: tuple[int, ...] = ()) -> str:
         words,
         capture_output=True,
         errors="replace",
-        stdin=subprocess.DEVNULL,
+        input=text,
         cwd="/",
         pass_fds=pass_fds,
         check=False,
@@ -139,9 +139,10 @@ class Server:
         self.directory = directory
         self.data = Path(self.setting("data_directory"))
 
-    def setting(self, name: str) -> str:
-        """Return a setting as the configuration files have it, in its base unit."""
-        return execute(self.bindir / "postgres", "-D", self.directory, "-C", name)
+    def setting(self, name: str, value: str | None = None) -> str:
+        """Return a setting as the configuration files have it, or a value, in its base unit."""
+        override = () if value is None else ("-c", f"{name}={value}")
+        return execute(self.bindir / "postgres", "-D", self.directory, "-C", name, *override)
 
     def is_running(self) -> bool:
         try:

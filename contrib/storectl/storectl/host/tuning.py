@@ -1,0 +1,79 @@
+"""The settings that "storectl init" chooses once, and that then belong to the administrator."""
+
+import os
+
+from storectl.host.server import Server
+from storectl.host.settings_files import add_to_list, list_items
+
+STORE_WORKERS = 11
+# Creating WAL segments stalls commits, so keep enough of them to recycle.
+WAL_MINIMUM_MB = {"min_wal_size": 2048, "max_wal_size": 4096}
+# With less, installing a Raft snapshot waits whenever a WAL segment is flushed.
+WAL_BUFFERS = "64MB"
+# A crashed member replays the WAL of at most 45 s.  Only PostgreSQL's defaults are replaced.
+CHECKPOINTS = {"checkpoint_timeout": ("300", "30s"), "checkpoint_completion_target": ("0.9", "0.5")}
+PRICE = (
+    "These settings apply to all databases. Frequent checkpoints shorten the restart after a crash,"
+    " but write more full pages, which can more than double the WAL of other applications. The"
+    " WAL sizes reserve up to 4 GB of disk, and wal_buffers takes 64 MB of memory."
+)
+
+LISTS = ("shared_preload_libraries", "listen_addresses")
+MINIMUMS = ("max_worker_processes", *WAL_MINIMUM_MB)
+OPTIONAL = ("backend_flush_after", "wal_buffers", *CHECKPOINTS)
+
+
+def first_settings(server: Server) -> dict[str, str]:
+    """Return what every server needs."""
+    settings = {
+        "max_worker_processes": str(int(server.setting("max_worker_processes")) + STORE_WORKERS),
+    }
+    sockets = server.setting("unix_socket_directories")
+    if sockets == "/var/run/postgresql" and not os.access(sockets, os.W_OK):
+        settings["unix_socket_directories"] = "/tmp"
+    return settings
+
+
+def production_settings(server: Server) -> dict[str, str]:
+    """Return what makes the store faster, at the expense of the server's other work."""
+    settings = {
+        name: f"{minimum}MB"
+        for name, minimum in WAL_MINIMUM_MB.items()
+        if int(server.setting(name)) < minimum
+    }
+    if server.setting("backend_flush_after") == "0":
+        settings["backend_flush_after"] = "1MB"
+    if server.setting("wal_buffers") == "-1":
+        settings["wal_buffers"] = WAL_BUFFERS
+    if all(server.setting(name) == default for name, (default, _) in CHECKPOINTS.items()):
+        settings |= {name: value for name, (_, value) in CHECKPOINTS.items()}
+    return settings
+
+
+def advice(settings: dict[str, str], reason: str) -> str:
+    options = " ".join(f"-c {name}={value}" for name, value in settings.items())
+    return (
+        f"The server {reason}, so it is not tuned for the store. To tune it, repeat the command"
+        f" with:\n{options}\n{PRICE}"
+    )
+
+
+def merge_hidden(server: Server, ours: dict[str, str], theirs: dict[str, str]) -> dict[str, str]:
+    """Combine the store.conf of release 0.3 with the administrator's values, which it has hidden.
+
+    It is unknown which of the two was edited last, so neither loses a library or capacity.
+    """
+    merged = dict(ours)
+    for name in ours.keys() & theirs.keys():
+        if name in LISTS:
+            merged[name] = theirs[name]
+            for item in list_items(ours[name]):
+                merged[name] = "*" if item == "*" else add_to_list(merged[name], item.strip('"'))
+        elif name in MINIMUMS:
+            is_larger = int(server.setting(name, theirs[name])) > int(
+                server.setting(name, ours[name])
+            )
+            merged[name] = theirs[name] if is_larger else ours[name]
+        elif name in OPTIONAL:
+            merged[name] = theirs[name]
+    return merged

@@ -1,0 +1,82 @@
+# storectl init on stopped servers with and without other work, and uninstall on their cluster.
+
+use strict;
+use warnings;
+
+use PostgreSQL::Test::Cluster;
+use PostgreSQL::Test::Utils;
+use Storectl qw(capture succeeds fails);
+use Test::More;
+
+my $top = PostgreSQL::Test::Utils::tempdir_short;
+my %port = map { $_ => PostgreSQL::Test::Cluster::get_free_port() } qw(a b c);
+my @members =
+  map { "$_=127.0.0.1:$port{$_}:" . PostgreSQL::Test::Cluster::get_free_port() } keys %port;
+delete @ENV{qw(PGUSER PGHOST PGPORT)};
+local $ENV{STORECTL_CERTS} = "$top/certs/admin";
+
+END
+{
+	local $? = $?;
+	capture(qw(pg_ctl -m immediate stop -D), s{/postmaster.pid}{}rx)
+	  for glob "$top/*/postmaster.pid";
+}
+
+sub sql
+{
+	my ($name, $query, $database) = @_;
+	my (undef, $out, $err) = capture(qw(psql -XAtq -h), $top, '-p', $port{$name},
+		'-d', $database // 'postgres', '-c', $query);
+
+	return "$out$err" =~ s/\n$//rx;
+}
+
+sub tuning
+{
+	my ($name) = @_;
+	my @settings = qw(min_wal_size max_wal_size checkpoint_timeout checkpoint_completion_target
+	  wal_buffers backend_flush_after);
+
+	return sql($name, join ';', map { "SHOW $_" } @settings) =~ tr/\n/ /r;
+}
+
+sub init { my ($name) = @_; return ('init', "$top/certs/$name", '-D', "$top/$name", '--yes') }
+sub uninstall { my ($name) = @_; return [ 'uninstall', '-D', "$top/$name", '--yes' ] }
+sub has_database { my ($name) = @_; return sql($name, 'SELECT 1', 'k') eq '1' }
+
+succeeds([ qw(certs --database k -d), "$top/certs", sort @members ], 'certs');
+for my $name (qw(a b c))
+{
+	system_or_bail(qw(initdb -N -k -E UTF8 --locale=C -A trust), "$top/$name");
+	append_to_file("$top/$name/postgresql.conf",
+		"port = $port{$name}\nunix_socket_directories = '$top'\n");
+}
+append_to_file("$top/b/postgresql.conf",
+	"max_wal_size = 9GB\nwal_buffers = 2MB\ncheckpoint_timeout = 1h\nbackend_flush_after = 2MB");
+capture(qw(pg_ctl start -l), "$top/log", '-D', "$top/c");
+sql('c', $_) for 'CREATE DATABASE k', q{SELECT pg_create_physical_replication_slot('replica')};
+capture(qw(pg_ctl stop -D), "$top/c");
+fails([ init('c') ], 1, qr/slot\ "replica"/x, 'a stopped server is checked too');
+like(succeeds([ 'init', "$top/certs/a", '-D', "$top/new", '--dry-run' ], 'a dry run'),
+	qr/create\ and\ start\ a\ server/x, 'announces a new server');
+ok(!-e "$top/new", 'and creates none');
+
+succeeds([ init($_), qw(-c max_worker_processes=19) ], "init $_") for qw(a b c);
+is(tuning('a'), '2GB 4GB 30s 0.5 64MB 1MB', 'a server without other work is tuned');
+is(tuning('b'), '2GB 9GB 1h 0.9 2MB 2MB', "except where the operator has chosen a value");
+is(tuning('c'), '80MB 1GB 5min 0.9 4MB 0', 'any other is not');
+fails(uninstall('a'), 1, qr/still\ a\ member.*member\ remove\ a/sx, 'a member is not uninstalled');
+is(sql('a', 'SELECT count(*) FROM store.members', 'k'), 3, 'and keeps serving');
+
+sql('b', 'CREATE TABLE mine ()', 'k');
+for my $name (qw(c b))
+{
+	succeeds([ qw(member remove --yes), $name ], "$name is removed");
+	succeeds(uninstall($name), 'and then uninstalled');
+}
+succeeds(uninstall('a'), 'the last member needs no removal');
+ok(!has_database('a'), 'the database that init created is dropped');
+ok(has_database('b'), 'unless it has other objects');
+ok(has_database('c'), 'one that existed before is kept');
+
+done_testing();
