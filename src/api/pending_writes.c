@@ -24,13 +24,17 @@
 #include "api/write.h"
 #include "common/compat.h"
 #include "ipc/local_commits.h"
-#include "libpq/pqformat.h"
 #include "resource/resource.h"
 #include "tcop/tcopprot.h"
+#include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/hsearch.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
+
+/* Nothing here needs Kerberos' headers. */
+#undef ENABLE_GSS
+#include "libpq/libpq.h"
 
 #define COMMITTED_VERSION	"store.committed_version"
 
@@ -320,20 +324,18 @@ show_committed_version(void)
 
 /*
  * Behind a pooler, the client's next query can reach another session.  So send the version with
- * the commit.  GUC_REPORT would send it to all sessions of the server when they begin.
+ * the commit.  GUC_REPORT would send it to all sessions of the server when they begin.  This must
+ * not wait for the client, because the transaction still has its locks and cannot be canceled.
  */
 static void
 report_version(void)
 {
-	StringInfoData message;
+	char		message[sizeof(COMMITTED_VERSION) + MAXINT8LEN + 1] = COMMITTED_VERSION;
+	int			n_digits = pg_ulltoa_n(pending.index, message + sizeof(COMMITTED_VERSION));
 
 	committed_version = pending.index;
-	if (whereToSendOutput != DestRemote)
-		return;
-	pq_beginmessage(&message, 'S');
-	pq_sendstring(&message, COMMITTED_VERSION);
-	pq_sendstring(&message, show_committed_version());
-	pq_endmessage(&message);
+	if (whereToSendOutput == DestRemote)
+		pq_putmessage_noblock('S', message, sizeof(COMMITTED_VERSION) + n_digits + 1);
 }
 
 static void
@@ -363,7 +365,7 @@ end_transaction(XactEvent event, void *argument)
 						 errdetail("Their resource version is " UINT64_FORMAT ".", pending.index)));
 			break;
 		default:
-			/* Other sessions see the transaction's rows by now.  A slow client must come after. */
+			/* Other sessions see the transaction's rows by now. */
 			local_commit_end();
 			if (pending.index != 0)
 				report_version();
@@ -594,13 +596,14 @@ is_visible(const Entry *entry)
 }
 
 List *
-pending_writes_visible(void)
+pending_writes_visible(const char *name)
 {
 	List	   *states = NIL;
 
 	foreach_ptr(Entry, entry, pending.entries)
 	{
-		if (!is_comparison(entry) && is_visible(entry) &&
+		if ((name == NULL || strcmp(entry->write.state.key.name, name) == 0) &&
+			!is_comparison(entry) && is_visible(entry) &&
 			(entry->next == NULL || !is_visible(entry->next)))
 			states = lappend(states, &entry->write.state);
 	}

@@ -60,8 +60,8 @@ extern const PendingWrite *pending_writes_find(const ResourceKey *key);
 /* Tell whether the current statement has written a key, even if that changed nothing. */
 extern bool pending_writes_has_row(const ResourceKey *key);
 
-/* Return, for each key, the newest PendingState that the active snapshot sees. */
-extern List *pending_writes_visible(void);
+/* Return the newest PendingState that the active snapshot sees of each key, or of one name. */
+extern List *pending_writes_visible(const char *name);
 
 extern bool pending_writes_exist(void);
 

@@ -21,10 +21,9 @@
 #include "api/api.h"
 #include "api/lookup.h"
 #include "api/view_row.h"
+#include "api/view_scan.h"
 #include "common/compat.h"
 #include "miscadmin.h"
-#include "nodes/nodeFuncs.h"
-#include "optimizer/optimizer.h"
 #include "resource/resource.h"
 #include "storage/event_history.h"
 #include "storage/row_policy.h"
@@ -118,30 +117,13 @@ find_unseen(uint64 seen, uint64 confirmed)
 	MemoryContextSwitchTo(caller);
 }
 
-static bool
-needs_other_rows(Node *node, void *context)
-{
-	if (node == NULL)
-		return false;
-	if (IsA(node, SubPlan) || (IsA(node, Param) && ((Param *) node)->paramkind != PARAM_EXTERN))
-		return true;
-	return expression_tree_walker(node, needs_other_rows, context);
-}
-
 /* Conditions that cannot be evaluated by themselves count as true. */
 static void
 check_scan(ScanState *scan)
 {
 	ExprContext *context = scan->ps.ps_ExprContext;
-	List	   *conditions = NIL;
-	ExprState  *selects;
+	ExprState  *selects = ExecInitQual(view_scan_conditions(scan), &scan->ps);
 
-	foreach_ptr(Node, condition, scan->ps.plan->qual)
-	{
-		if (!needs_other_rows(condition, NULL) && !contain_volatile_functions(condition))
-			conditions = lappend(conditions, condition);
-	}
-	selects = ExecInitQual(conditions, &scan->ps);
 	context->ecxt_scantuple = scan->ss_ScanTupleSlot;
 	foreach_ptr(ResourceKey, key, unseen->keys)
 	{
@@ -161,40 +143,22 @@ check_scan(ScanState *scan)
 	}
 }
 
-/*
- * The view's scan of the pending writes has all conditions of the scan of the table, and none in an
- * index.  Its other call of that function has no condition.
- */
-static bool
-check_scans(PlanState *state, void *context)
-{
-	if (IsA(state, FunctionScanState) && state->plan->qual != NIL)
-	{
-		RangeTblFunction *first = linitial(((FunctionScan *) state->plan)->functions);
-
-		if (IsA(first->funcexpr, FuncExpr) &&
-			view_is_function(((FuncExpr *) first->funcexpr)->funcid, "pending_resources") &&
-			list_length(((FunctionScan *) state->plan)->functions) == 1 &&
-			!((FunctionScan *) state->plan)->funcordinality)
-			check_scan((ScanState *) state);
-	}
-	return planstate_tree_walker(state, check_scans, context);
-}
-
 void
 view_snapshot_check(QueryDesc *query, uint64 confirmed)
 {
 	MemoryContext caller;
+	List	   *scans;
 
 	if (unseen == NULL)
 		find_unseen(state_machine_position(query->snapshot).index, confirmed);
 	if (unseen->keys == NIL)
 		return;
 	caller = MemoryContextSwitchTo(query->estate->es_query_cxt);
-	(void) check_scans(query->planstate, NULL);
-
-	/* A CTE that writes need not be referenced. */
-	foreach_ptr(PlanState, state, query->estate->es_auxmodifytables)
-		(void) check_scans(state, NULL);
+	scans = view_scan_find(query);
+	foreach_ptr(ScanState, scan, scans)
+	{
+		if (scan->ps.plan->qual != NIL)
+			check_scan(scan);
+	}
 	MemoryContextSwitchTo(caller);
 }

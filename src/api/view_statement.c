@@ -16,8 +16,10 @@
 #include "access/xact.h"
 #include "api/api.h"
 #include "api/hooks.h"
+#include "api/pending_writes.h"
 #include "api/view_autocommit.h"
 #include "api/view_row.h"
+#include "api/view_scan.h"
 #include "api/view_snapshot.h"
 #include "catalog/objectaccess.h"
 #include "catalog/pg_namespace.h"
@@ -148,13 +150,12 @@ on_object_access(ObjectAccessType access, Oid class, Oid object, int column, voi
 		n_volatile_calls++;
 }
 
-/* A write and FOR UPDATE both take a stronger lock on the view than a read does. */
 static bool
-writes_view(const PlannedStmt *plan)
+locks_view(const PlannedStmt *plan, LOCKMODE weakest)
 {
 	foreach_ptr(RangeTblEntry, entry, plan->rtable)
 	{
-		if (entry->relkind == RELKIND_VIEW && entry->rellockmode > AccessShareLock &&
+		if (entry->relkind == RELKIND_VIEW && entry->rellockmode >= weakest &&
 			release_owns_relation(entry->relid, VIEW_NAME))
 			return true;
 	}
@@ -171,6 +172,9 @@ static void
 start_executor(QueryDesc *query, int flags)
 {
 	(prev_executor_start_hook ? prev_executor_start_hook : standard_ExecutorStart) (query, flags);
+	if (pending_writes_exist() && (flags & EXEC_FLAG_EXPLAIN_ONLY) == 0 &&
+		locks_view(query->plannedstmt, AccessShareLock))
+		view_scan_narrow(query);
 }
 
 static void
@@ -207,8 +211,9 @@ on_executor_start(QueryDesc *query, int flags)
 {
 	uint64		confirmed = 0;
 
-	/* The executor refuses a write in a read-only transaction. */
-	if ((flags & EXEC_FLAG_EXPLAIN_ONLY) != 0 || XactReadOnly || !writes_view(query->plannedstmt))
+	/* Writes and FOR UPDATE take at least this lock.  A read-only transaction refuses both. */
+	if ((flags & EXEC_FLAG_EXPLAIN_ONLY) != 0 || XactReadOnly ||
+		!locks_view(query->plannedstmt, RowShareLock))
 	{
 		start_executor(query, flags);
 		return;

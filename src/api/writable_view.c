@@ -20,6 +20,7 @@
 #include "api/lookup.h"
 #include "api/pending_writes.h"
 #include "api/view_row.h"
+#include "api/view_scan.h"
 #include "api/view_snapshot.h"
 #include "api/view_statement.h"
 #include "api/write.h"
@@ -67,9 +68,10 @@ columns_equal(const Row *a, const Row *b, TupleDesc desc, int column)
 Datum
 store_pending_resources(PG_FUNCTION_ARGS)
 {
-	List	   *states = pending_writes_visible();
+	List	   *states;
 
 	InitMaterializedSRF(fcinfo, 0);
+	states = pending_writes_visible(view_scan_name((ReturnSetInfo *) fcinfo->resultinfo));
 	foreach_ptr(PendingState, state, states)
 	{
 		Row			row;
