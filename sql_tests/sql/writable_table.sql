@@ -112,7 +112,7 @@ END
 $$;
 CREATE FUNCTION is_short(name text) RETURNS boolean LANGUAGE plpgsql
 	AS 'BEGIN RETURN length(name) = 1; END';
-SELECT DISTINCT ON (kind) removed FROM stored, remove(name) AS removed;
+SELECT DISTINCT ON (api_group) removed FROM stored, remove(name) AS removed;
 SELECT remove(name) FROM stored OFFSET 3;
 SELECT remove(name, false) FROM stored OFFSET 3;
 SELECT count(*) FROM stored;

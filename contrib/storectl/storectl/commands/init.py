@@ -93,10 +93,16 @@ def find_database(server: Server, name: str) -> Session | None:
     return session
 
 
-def confirm_adoption(server: Server, bundle: Bundle, options: Namespace) -> None:
+def check_adoptable(server: Server, bundle: Bundle) -> None:
+    if (server.data / "standby.signal").exists():
+        raise CommandError(f"the server in {server.data} is a standby")
     session = find_database(server, bundle.database) if server.is_running() else None
     if session and session.has_extension() and (name := state_of(session).name) != bundle.name:
         raise configuration.other_member_error(server, name, bundle)
+
+
+def confirm_adoption(server: Server, bundle: Bundle, options: Namespace) -> None:
+    session = find_database(server, bundle.database) if server.is_running() else None
     # Debian creates a server when PostgreSQL is installed.  16384 is the first OID of users.
     if not session or session.value(
         "SELECT max(oid) >= 16384 FROM (SELECT oid FROM pg_class UNION ALL"
@@ -152,7 +158,7 @@ def find_obstacles(
 ) -> list[CommandError]:
     is_repeat = configuration.is_configured(server)
     if (server.data / "standby.signal").exists():
-        return [] if is_repeat else [CommandError(f"the server in {server.data} is a standby")]
+        return []
     raised = neighbors.raised_settings(server, configuration.changed_settings(server, files))
     if creation.is_new(server) or (is_repeat and not raised) or not checksums.obstacle(server):
         return []
@@ -293,6 +299,8 @@ def plan(
     if configuration.is_configured(server):
         installed_id = Bundle.load(bundle.directory).cluster_id
         bundle = merge_installed(source, bundle, contents)
+    elif not creation.is_new(server):
+        check_adoptable(server, bundle)
     contents[DESCRIPTION] = replace(bundle, cluster_id=installed_id).encode()
     files = {bundle.directory / name: content for name, content in contents.items()}
     first = first_settings(server, options)
