@@ -482,7 +482,7 @@ sub call_function
 	if (!defined $arguments)
 	{
 		return if !$call{denied};
-		$call{sql} = "CALL $schema.$name()";
+		$call{sql} = "CALL $schema.$name(" . ($name eq 'listen' ? q{'store'} : '') . ')';
 	}
 	return %call;
 }
