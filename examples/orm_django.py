@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from django.db import connection, models, transaction
+from django.db import connections, models
 
 
 class ConfigMap(models.Model):  # type: ignore[misc]
@@ -14,11 +14,19 @@ class ConfigMap(models.Model):  # type: ignore[misc]
         db_table = "shop_configmaps"
         managed = False
 
-    def save(self, *arguments: Any, **options: Any) -> None:
-        """Keep the resourceVersion current, so that only another writer causes a conflict."""
-        super().save(*arguments, **options)
-        transaction.on_commit(self.note_version)
 
-    def note_version(self) -> None:
+def note_write(instance: ConfigMap, using: str, **_others: Any) -> None:
+    """Keep the resourceVersion current, so that only another writer causes a conflict."""
+    connection = connections[using]
+
+    def note_version() -> None:
         version = connection.connection.info.parameter_status("store.committed_version")
-        self.object["metadata"]["resourceVersion"] = version
+        instance.object["metadata"]["resourceVersion"] = version
+
+    connection.on_commit(note_version)
+    if connection.in_atomic_block:
+        # Run before the other callbacks, which could commit a later version.
+        connection.run_on_commit.insert(0, connection.run_on_commit.pop())
+
+
+models.signals.post_save.connect(note_write, sender=ConfigMap)

@@ -18,18 +18,26 @@ class ConfigMap(Base):  # type: ignore[misc,valid-type]
 
 
 def note_write(_mapper: Any, connection: Any, written: ConfigMap) -> None:
-    driver = connection.connection.driver_connection
-    object_session(written).info.setdefault("written", []).append((written, driver))
+    """SQLAlchemy also calls this for an unchanged object, for which it has sent no UPDATE."""
+    session, driver = object_session(written), connection.connection.driver_connection
+    if session.is_modified(written):
+        session.info.setdefault("written", []).append((written.object, driver))
 
 
 def note_versions(session: Session) -> None:
     """Keep the resourceVersion current, so that only another writer causes a conflict."""
-    for written, driver in session.info.pop("written", []):
-        version = driver.info.parameter_status("store.committed_version")
-        written.object["metadata"]["resourceVersion"] = version
+    if not session.in_nested_transaction():
+        for written, driver in session.info.get("written", []):
+            version = driver.info.parameter_status("store.committed_version")
+            written["metadata"]["resourceVersion"] = version
+
+
+def forget_writes(session: Session, transaction: Any) -> None:
+    if transaction.parent is None:
+        session.info.pop("written", None)
 
 
 event.listen(ConfigMap, "after_insert", note_write)
 event.listen(ConfigMap, "after_update", note_write)
 event.listen(KeepingSession, "after_commit", note_versions)
-event.listen(KeepingSession, "after_rollback", lambda session: session.info.pop("written", None))
+event.listen(KeepingSession, "after_transaction_end", forget_writes)

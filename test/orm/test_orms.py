@@ -58,12 +58,25 @@ class Django(unittest.TestCase):
                 item.save()
             self.assertEqual(stored("a"), value)
 
-    def test_other_writer_conflicts(self):
-        item = self.model.objects.create(name="a", object=manifest("a", "1"))
+    def interfere(self):
         self.save(self.model.objects.get(name="a"), "theirs")
+
+    def assert_conflicts(self, item):
         with self.assertRaises(OperationalError) as caught:
             self.save(item, "mine")
         self.assertEqual((caught.exception.__cause__.pgcode, stored("a")), ("40001", "theirs"))
+
+    def test_other_writer_conflicts(self):
+        item = self.model.objects.create(name="a", object=manifest("a", "1"))
+        self.interfere()
+        item.save(update_fields=[])
+        self.assert_conflicts(item)
+
+    def test_other_callback_conflicts(self):
+        with transaction.atomic():
+            transaction.on_commit(self.interfere)
+            item = self.model.objects.create(name="a", object=manifest("a", "1"))
+        self.assert_conflicts(item)
 
     def test_upsert(self):
         for value, is_new in (("1", True), ("2", False)):
@@ -97,10 +110,22 @@ class SQLAlchemy(unittest.TestCase):
         self.session.commit()
         self.assertIsNone(stored("a"))
 
+    def test_savepoint(self):
+        self.session.add(item := self.model(name="a", object=manifest("a", "1")))
+        self.session.commit()
+        with self.session.begin_nested():
+            item.object = {**item.object, "data": {"v": "2"}}
+        self.session.begin_nested().rollback()
+        self.session.commit()
+        self.save(item, "3")
+
     def test_other_writer_conflicts(self):
         self.session.add(item := self.model(name="a", object=manifest("a", "1")))
         self.session.commit()
         orm_django.ConfigMap.objects.update(object=manifest("a", "theirs"))
+        item.object = dict(item.object)
+        self.session.add(self.model(name="b", object=manifest("b", "1")))
+        self.session.commit()
         with self.assertRaises(sqlalchemy.exc.OperationalError) as caught:
             self.save(item, "mine")
         self.assertEqual((caught.exception.orig.pgcode, stored("a")), ("40001", "theirs"))

@@ -26,7 +26,7 @@ for my $way (sort keys %ways)
 	local $ENV{PYTHONPATH} = 'examples:' . Borrowed::python_path();
 	my ($status, undef, $report) = capture(qw(/usr/bin/python3 -B test/orm/test_orms.py));
 
-	like("$status $report", qr/\A0\ .*^Ran\ 7\ tests/msx, "both ORMs work $way");
+	like("$status $report", qr/\A0\ .*^Ran\ 9\ tests/msx, "both ORMs work $way");
 }
 $pooler->kill_kill;
 
