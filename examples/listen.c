@@ -2,7 +2,7 @@
  * listen.c
  *	  Print each event of a channel exactly once, while members fail.
  *
- *		cc listen.c -lpq -o listen
+ *		cc -I"$(pg_config --includedir)" listen.c -lpq -o listen
  *		./listen store.ConfigMap.shop "$revision" host=a host=b host=c
  *
  * The revision is that of a list, or of store.barrier().  The role needs store.grant_read().

@@ -80,17 +80,20 @@ take_channel(FunctionCallInfo fcinfo, Replay *replay)
 	replay->with_objects = suffix == NULL || strcmp(suffix, CHANNEL_KEY_SUFFIX) != 0;
 }
 
-/* Accept a number or a string of digits.  Returns -1 for anything else. */
+/* Returns -1 for anything but digits. */
+static int64
+parse_digits(const char *text)
+{
+	return text[0] != '\0' && strspn(text, "0123456789") == strlen(text) ? pg_strtoint64(text) : -1;
+}
+
 static int64
 number_of(JsonbValue *value)
 {
-	const char *text;
-
 	if (value == NULL || (value->type != jbvString && value->type != jbvNumeric))
 		return -1;
-	text = value->type == jbvString ? pnstrdup(value->val.string.val, value->val.string.len) :
-		numeric_normalize(value->val.numeric);
-	return text[0] != '\0' && strspn(text, "0123456789") == strlen(text) ? pg_strtoint64(text) : -1;
+	return parse_digits(value->type == jbvNumeric ? numeric_normalize(value->val.numeric) :
+						pnstrdup(value->val.string.val, value->val.string.len));
 }
 
 static JsonbValue *
@@ -103,19 +106,18 @@ static Position
 take_position(FunctionCallInfo fcinfo)
 {
 	char	   *text = api_optional_text(fcinfo, 1);
-	Jsonb	   *after;
+	Jsonb	   *after = NULL;
 	JsonbValue *last = NULL;
-	JsonbValue	scalar;
 	int64		index = -1;
 	int64		ordinal = -1;
 
 	if (text == NULL)
 		return (Position) {.ordinal = -1};
-	after = DatumGetJsonbP(DirectFunctionCall1(jsonb_in, CStringGetDatum(text)));
-	if (JsonbExtractScalar(&after->root, &scalar))
-		index = number_of(&scalar);
-	else if (JB_ROOT_IS_OBJECT(after) && (last = field_of(after, "last")) != NULL &&
-			 last->type == jbvBool)
+	if (text[0] == '{')
+		after = DatumGetJsonbP(DirectFunctionCall1(jsonb_in, CStringGetDatum(text)));
+	if (after == NULL)
+		index = parse_digits(text);
+	else if ((last = field_of(after, "last")) != NULL && last->type == jbvBool)
 		index = number_of(field_of(after, "resourceVersion"));
 	if (index > 0 && last != NULL && !last->val.boolean)
 	{
@@ -248,6 +250,7 @@ Datum
 store_listen(PG_FUNCTION_ARGS)
 {
 	Replay		replay = {.after = take_position(fcinfo)};
+	const char *followed = listen_filter_channel();
 
 	take_channel(fcinfo, &replay);
 	if (castNode(CallContext, fcinfo->context)->atomic)
@@ -255,6 +258,11 @@ store_listen(PG_FUNCTION_ARGS)
 				(errcode(ERRCODE_ACTIVE_SQL_TRANSACTION),
 				 errmsg("store.listen() cannot run inside a transaction block"),
 				 errhint("Send CALL by itself, with autocommit.")));
+	if (followed != NULL && strcmp(followed, replay.channel) != 0)
+		ereport(ERROR,
+				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
+				 errmsg("this session already follows channel \"%s\"", followed),
+				 errhint("Use another connection, or run UNLISTEN first.")));
 	api_check_member("store.listen()");
 
 	SPI_connect_ext(SPI_OPT_NONATOMIC);

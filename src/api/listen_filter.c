@@ -121,6 +121,12 @@ listen_filter_open(uint64 complete)
 	followed.is_open = true;
 }
 
+const char *
+listen_filter_channel(void)
+{
+	return followed.channel[0] != '\0' && followed.is_open ? followed.channel : NULL;
+}
+
 void
 listen_filter_unfollow(const char *channel)
 {

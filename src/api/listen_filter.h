@@ -21,6 +21,9 @@ extern void listen_filter_follow(const char *channel);
 /* Pass on their notifications after an index, and end the session if some are missing. */
 extern void listen_filter_open(uint64 complete);
 
+/* Return the channel that is open, or NULL. */
+extern const char *listen_filter_channel(void);
+
 /* Stop following a channel, or any if it is NULL. */
 extern void listen_filter_unfollow(const char *channel);
 

@@ -194,8 +194,16 @@ my %refusals = (
 	listen_after('store/bookmarks', 1) => '22023',
 	listen_after($CHANNEL, '{"last": false, "resourceVersion": "9"}') => '22023',
 	listen_after($CHANNEL, -1) => '22023',
+	listen_after($CHANNEL, 'abc') => '22023',
 	'BEGIN; ' . listen_after($CHANNEL, 1) => '25001');
 is(session('tenant')->query($_)->{sqlstate}, $refusals{$_}, $_) for sort keys %refusals;
+
+my $busy = session('tenant');
+my $other = "CALL store.listen('$CHANNEL/key')";
+$busy->query("CALL store.listen('$CHANNEL')");
+is($busy->query($other)->{sqlstate}, '55000', 'a session follows one channel');
+$busy->query('DISCARD ALL');
+is($busy->query($other)->{tag}, 'CALL', 'until it stops listening');
 disconnect($node);
 
 done_testing();
