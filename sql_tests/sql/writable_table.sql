@@ -115,6 +115,13 @@ CREATE FUNCTION is_short(name text) RETURNS boolean LANGUAGE plpgsql
 SELECT DISTINCT ON (api_group) removed FROM stored, remove(name) AS removed;
 SELECT remove(name) FROM stored OFFSET 3;
 SELECT remove(name, false) FROM stored OFFSET 3;
+CREATE FUNCTION mislabeled(name text, really boolean) RETURNS text STABLE RETURN remove(name, really);
+SELECT mislabeled(name, true) FROM stored OFFSET 3;
+
+-- The planner still inlines a function after it could not in such a statement.
+CREATE FUNCTION square(n float8) RETURNS float8 STABLE RETURN n * n;
+SELECT square(random()) FROM stored OFFSET 100;
+EXPLAIN (COSTS OFF, VERBOSE) SELECT square(2);
 SELECT count(*) FROM stored;
 SELECT name, remove(name) FROM stored WHERE is_short(name) ORDER BY name || '' LIMIT 2;
 SELECT count(*) FROM stored;

@@ -15,8 +15,10 @@
  * A CTE that is declared MATERIALIZED or modifies a table is a statement of its own: the
  * outer query selects among its results, and not among its writes.
  *
- * The check is repeated for each volatile function of a user, as if that wrote.  If it then
- * fails, the function's calls are marked (write_calls.c).
+ * The check is repeated for each function of a user, as if that wrote.  If it then fails, the
+ * function's calls are marked (write_calls.c).
+ *
+ * A plan that reads the store for its writes is marked too, and gets a current snapshot.
  *
  * Copyright (c) 2026, store contributors
  *
@@ -25,8 +27,11 @@
 #include "common/store.h"
 
 #include "api/hooks.h"
+#include "api/view_row.h"
 #include "api/write_calls.h"
+#include "catalog/pg_proc.h"
 #include "common/compat.h"
+#include "common/release.h"
 #include "miscadmin.h"
 #include "nodes/nodeFuncs.h"
 #include "optimizer/planner.h"
@@ -57,6 +62,7 @@ typedef struct Statement
 	PlannedStmt *plan;
 	Flow	   *subplans;		/* by plan_id */
 	Bitmapset  *params;			/* executor parameters that depend on a result */
+	bool		has_write;
 	List	   *calls;			/* FuncExprs of functions that might write */
 	Oid			suspect;		/* one of these functions, which counts as writing */
 } Statement;
@@ -124,7 +130,10 @@ is_write(Statement *statement, FuncExpr *call)
 		return call->funcid == statement->suspect || write_call_is(call->funcid);
 	if (write_call_is_possible(call->funcid))
 		statement->calls = lappend(statement->calls, call);
-	return write_call_is(call->funcid);
+	if (!write_call_is(call->funcid))
+		return false;
+	statement->has_write = true;
+	return true;
 }
 
 static bool
@@ -512,6 +521,28 @@ check_statement(Statement *statement, Oid suspect)
 	(void) check_plan(statement, statement->plan->planTree);
 }
 
+/*
+ * A current snapshot needs a quorum.  Reports call volatile functions too, so those count as writes
+ * only over the view that exists for writing.
+ */
+static bool
+selects_for_write(const Statement *statement)
+{
+	bool		may_write = false;
+
+	foreach_ptr(FuncExpr, call, statement->calls)
+		may_write |= func_volatile(call->funcid) == PROVOLATILE_VOLATILE;
+	foreach_ptr(RangeTblEntry, entry, statement->plan->rtable)
+	{
+		if (!OidIsValid(entry->relid))
+			continue;
+		if (statement->has_write ? release_owns_schema(get_rel_namespace(entry->relid)) :
+			may_write && release_owns_relation(entry->relid, VIEW_NAME))
+			return true;
+	}
+	return false;
+}
+
 static PlannedStmt *
 plan_and_check(Query *parse, const char *text, int options, ParamListInfo params)
 {
@@ -533,6 +564,8 @@ plan_and_check(Query *parse, const char *text, int options, ParamListInfo params
 			check_statement(&statement, call->funcid);
 		checked = lappend_oid(checked, call->funcid);
 	}
+	if (selects_for_write(&statement))
+		write_call_mark_plan(statement.plan);
 	return statement.plan;
 }
 

@@ -261,14 +261,21 @@ view_autocommit_run(QueryDesc *query, ExecutorRun_hook_type run)
 	for (;;)
 	{
 		run_attempt(attempt, kept, run);
-		if (!ends_transaction() ||
-			pending_writes_commit(!IsolationUsesXactSnapshot() && monotonic_ms() < deadline))
+		if (!ends_transaction() || pending_writes_commit(!IsolationUsesXactSnapshot()))
 			break;
+		if (monotonic_ms() >= deadline)
+			ereport(ERROR,
+					(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+					 errmsg("could not commit due to concurrent writes"),
+					 errdetail("The statement was repeated for store.request_timeout, and one of its rows changed each time. Nothing was written."),
+					 errhint("Write fewer rows in each statement, or write the busy rows separately.")));
 		if (attempt != query)
 			end_repetition(attempt);
 		attempt = CreateQueryDesc(query->plannedstmt, query->sourceText, GetActiveSnapshot(),
 								  InvalidSnapshot, &kept->pub, query->params, query->queryEnv, 0);
 		ExecutorStart(attempt, 0);
+		PopActiveSnapshot();
+		PushActiveSnapshot(attempt->snapshot);
 	}
 
 	query->dest = client;

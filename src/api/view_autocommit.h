@@ -16,7 +16,10 @@
 /* Tell whether a started query is the client's statement, outside of a transaction block. */
 extern bool view_autocommit_applies(const QueryDesc *query);
 
-/* Run such a query, which must have no side effects, and commit its writes. */
+/*
+ * Run such a query, which must have no side effects, and commit its writes.
+ * The caller pushes the query's snapshot, and pops one afterwards.
+ */
 extern void view_autocommit_run(QueryDesc *query, ExecutorRun_hook_type run);
 
 /* Tell whether a query is a repetition that view_autocommit_run() has begun. */

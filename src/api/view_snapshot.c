@@ -28,7 +28,6 @@
 #include "storage/event_history.h"
 #include "storage/row_policy.h"
 #include "storage/table_writer.h"
-#include "tcop/pquery.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
 
@@ -44,15 +43,13 @@ static Unseen *unseen = NULL;
 void
 view_snapshot_renew(QueryDesc *query)
 {
-	CommandId	statement = query->snapshot->curcid;
+	Snapshot	old = query->snapshot;
 
-	/* Each caller of the executor pushes a snapshot for the query, and pops one afterwards. */
-	Assert(ActivePortal == NULL || ActivePortal->portalSnapshot != GetActiveSnapshot());
-	UnregisterSnapshot(query->snapshot);
-	PopActiveSnapshot();
 	PushCopiedSnapshot(GetTransactionSnapshot());
-	GetActiveSnapshot()->curcid = statement;
+	GetActiveSnapshot()->curcid = old->curcid;
 	query->snapshot = RegisterSnapshot(GetActiveSnapshot());
+	PopActiveSnapshot();
+	UnregisterSnapshot(old);
 }
 
 void

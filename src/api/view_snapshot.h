@@ -15,7 +15,10 @@
 #include "executor/execdesc.h"
 #include "protocol/command.h"
 
-/* Under READ COMMITTED, give a query a new snapshot.  Call this before the executor starts. */
+/*
+ * Under READ COMMITTED, give a query a new snapshot before the executor starts.  The active
+ * snapshot stays, because it can be that of an outer query.  Push the new one to run the query.
+ */
 extern void view_snapshot_renew(QueryDesc *query);
 
 /*

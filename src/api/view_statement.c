@@ -7,6 +7,8 @@
  * statement: they give it a current snapshot (view_snapshot.c), let the trigger find its
  * ON CONFLICT clause, and repeat it after a conflict (view_autocommit.c).
  *
+ * A statement that selects rows for a write function gets a current snapshot too.
+ *
  * Copyright (c) 2026, store contributors
  *
  *-------------------------------------------------------------------------
@@ -21,6 +23,7 @@
 #include "api/view_row.h"
 #include "api/view_scan.h"
 #include "api/view_snapshot.h"
+#include "api/write_calls.h"
 #include "catalog/objectaccess.h"
 #include "catalog/pg_namespace.h"
 #include "catalog/pg_proc.h"
@@ -29,6 +32,7 @@
 #include "lib/ilist.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
+#include "utils/snapmgr.h"
 
 /* It lives as long as the executor's memory. */
 typedef struct ViewStatement
@@ -42,6 +46,7 @@ typedef struct ViewStatement
 
 static ExecutorStart_hook_type prev_executor_start_hook = NULL;
 static ExecutorRun_hook_type prev_executor_run_hook = NULL;
+static ExecutorFinish_hook_type prev_executor_finish_hook = NULL;
 static object_access_hook_type prev_object_access_hook = NULL;
 
 /* The newest is first. */
@@ -211,9 +216,10 @@ on_executor_start(QueryDesc *query, int flags)
 {
 	uint64		confirmed = 0;
 
-	/* Writes and FOR UPDATE take at least this lock.  A read-only transaction refuses both. */
+	/* Writes and FOR UPDATE take at least this lock.  A read-only transaction cannot write. */
 	if ((flags & EXEC_FLAG_EXPLAIN_ONLY) != 0 || XactReadOnly ||
-		!locks_view(query->plannedstmt, RowShareLock))
+		!(locks_view(query->plannedstmt, RowShareLock) ||
+		  write_call_plan_is_marked(query->plannedstmt)))
 	{
 		start_executor(query, flags);
 		return;
@@ -222,14 +228,31 @@ on_executor_start(QueryDesc *query, int flags)
 	/* A repetition follows a conflict with a write that this member has applied. */
 	if (!view_autocommit_is_repeating(query))
 	{
-		api_check_member("a write to store." VIEW_NAME);
+		api_check_member("a write to the store");
 		confirmed = api_barrier();
 	}
 	if (!IsolationUsesXactSnapshot())
 		view_snapshot_renew(query);
+	PushActiveSnapshot(query->snapshot);
 	start_statement(query, flags);
-	if (IsolationUsesXactSnapshot())
+	if (IsolationUsesXactSnapshot() && locks_view(query->plannedstmt, AccessShareLock))
 		view_snapshot_check(query, confirmed);
+	PopActiveSnapshot();
+}
+
+static const ViewStatement *
+find_statement(const QueryDesc *query)
+{
+	dlist_iter	iterator;
+
+	dlist_foreach(iterator, &statements)
+	{
+		const ViewStatement *statement = dlist_container(ViewStatement, link, iterator.cur);
+
+		if (statement->estate == query->estate)
+			return statement;
+	}
+	return NULL;
 }
 
 static void
@@ -237,14 +260,29 @@ on_executor_run(QueryDesc *query, ScanDirection direction, uint64 count EXECUTE_
 {
 	ExecutorRun_hook_type run =
 		prev_executor_run_hook ? prev_executor_run_hook : standard_ExecutorRun;
-	const ViewStatement *newest = dlist_is_empty(&statements) ? NULL :
-		dlist_head_element(ViewStatement, link, &statements);
+	const ViewStatement *statement = find_statement(query);
 
-	if (newest != NULL && newest->estate == query->estate && !newest->has_side_effects &&
-		view_autocommit_applies(query))
+	if (statement != NULL)
+		PushActiveSnapshot(query->snapshot);
+	if (statement != NULL && !statement->has_side_effects && view_autocommit_applies(query))
 		view_autocommit_run(query, run);
 	else
 		run(query, direction, count EXECUTE_ONCE_ARGUMENT);
+	if (statement != NULL)
+		PopActiveSnapshot();
+}
+
+/* This completes the CTEs that write. */
+static void
+on_executor_finish(QueryDesc *query)
+{
+	bool		is_ours = find_statement(query) != NULL;
+
+	if (is_ours)
+		PushActiveSnapshot(query->snapshot);
+	(prev_executor_finish_hook ? prev_executor_finish_hook : standard_ExecutorFinish) (query);
+	if (is_ours)
+		PopActiveSnapshot();
 }
 
 void
@@ -254,6 +292,8 @@ view_statement_init(void)
 	ExecutorStart_hook = on_executor_start;
 	prev_executor_run_hook = ExecutorRun_hook;
 	ExecutorRun_hook = on_executor_run;
+	prev_executor_finish_hook = ExecutorFinish_hook;
+	ExecutorFinish_hook = on_executor_finish;
 	prev_object_access_hook = object_access_hook;
 	object_access_hook = on_object_access;
 }

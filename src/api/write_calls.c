@@ -3,8 +3,8 @@
  * write_calls.c
  *	  Recognizes calls of functions whose effect ROLLBACK does not undo.
  *
- * A user's volatile function may or may not write.  Where a plan would discard its
- * result, the call is marked, and it is refused only if it does try to write.
+ * A user's function may or may not write, even if it is declared STABLE.  Where a plan would
+ * discard its result, the call is marked, and it is refused only if it does try to write.
  *
  * Copyright (c) 2026, store contributors
  *
@@ -12,13 +12,16 @@
  */
 #include "api/write_calls.h"
 
+#include "access/htup_details.h"
 #include "access/transam.h"
 #include "api/hooks.h"
 #include "catalog/namespace.h"
+#include "catalog/pg_language.h"
 #include "catalog/pg_proc.h"
 #include "catalog/pg_type.h"
 #include "common/release.h"
 #include "nodes/nodeFuncs.h"
+#include "optimizer/planner.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/syscache.h"
@@ -26,11 +29,15 @@
 /* The mark is in the place of the call's position in the text, which copies of a plan keep. */
 #define MARKED_LOCATION	(-2)
 
+#define MARKED_CACHE	(-2)
+
+static planner_hook_type prev_planner_hook = NULL;
 static needs_fmgr_hook_type prev_needs_fmgr_hook = NULL;
 static fmgr_hook_type prev_fmgr_hook = NULL;
 
 /* The functions of which this session has marked a call. */
 static List *marked_functions = NIL;
+static bool is_planning = false;
 
 /* The outermost marked call that is running, and how many are. */
 static Oid	running_function = InvalidOid;
@@ -89,13 +96,30 @@ write_call_exists(Node *node)
 	return find_call(node, NULL);
 }
 
+/* Functions in C are many and cheap, and their authors declare them correctly. */
+static bool
+can_write(Oid function)
+{
+	HeapTuple	tuple = SearchSysCache1(PROCOID, ObjectIdGetDatum(function));
+	Form_pg_proc form;
+	bool		result;
+
+	if (!HeapTupleIsValid(tuple))
+		elog(ERROR, "cache lookup failed for function %u", function);
+	form = (Form_pg_proc) GETSTRUCT(tuple);
+	result = form->provolatile == PROVOLATILE_VOLATILE ||
+		(form->prolang != ClanguageId && form->prolang != INTERNALlanguageId);
+	ReleaseSysCache(tuple);
+	return result;
+}
+
 bool
 write_call_is_possible(Oid function)
 {
 	Oid			schema;
 
-	if (function < FirstNormalObjectId || func_volatile(function) != PROVOLATILE_VOLATILE ||
-		release_installed() == RELEASE_NONE || write_call_is(function))
+	if (function < FirstNormalObjectId || release_installed() == RELEASE_NONE ||
+		!can_write(function) || write_call_is(function))
 		return false;
 	schema = get_func_namespace(function);
 	return !release_owns_schema(schema) && schema != get_namespace_oid(STORE_INTERNAL_SCHEMA, true);
@@ -109,6 +133,23 @@ write_call_mark(FuncExpr *call)
 	marked_functions = list_append_unique_oid(marked_functions, call->funcid);
 	MemoryContextSwitchTo(caller);
 	call->location = MARKED_LOCATION;
+}
+
+/* The mark is a dependency on no cache, which copies of a plan keep and nothing invalidates. */
+void
+write_call_mark_plan(PlannedStmt *plan)
+{
+	PlanInvalItem *mark = makeNode(PlanInvalItem);
+
+	mark->cacheId = MARKED_CACHE;
+	plan->invalItems = lcons(mark, plan->invalItems);
+}
+
+bool
+write_call_plan_is_marked(const PlannedStmt *plan)
+{
+	return plan->invalItems != NIL &&
+		linitial_node(PlanInvalItem, plan->invalItems)->cacheId == MARKED_CACHE;
 }
 
 void
@@ -132,10 +173,32 @@ write_call_check(void)
 		write_call_refuse(running_function, "LIMIT, OFFSET, a join or a condition");
 }
 
+/* The planner would not inline a function that needs the hook. */
+static PlannedStmt *
+plan_unhooked(Query *parse, const char *text, int options, ParamListInfo params)
+{
+	planner_hook_type plan = prev_planner_hook ? prev_planner_hook : standard_planner;
+	PlannedStmt *volatile result = NULL;
+
+	if (marked_functions == NIL || is_planning)
+		return plan(parse, text, options, params);
+	is_planning = true;
+	PG_TRY();
+	{
+		result = plan(parse, text, options, params);
+	}
+	PG_FINALLY();
+	{
+		is_planning = false;
+	}
+	PG_END_TRY();
+	return result;
+}
+
 static bool
 needs_hook(Oid function)
 {
-	return list_member_oid(marked_functions, function) ||
+	return (!is_planning && list_member_oid(marked_functions, function)) ||
 		(prev_needs_fmgr_hook != NULL && prev_needs_fmgr_hook(function));
 }
 
@@ -159,6 +222,8 @@ on_call(FmgrHookEventType event, FmgrInfo *function, Datum *argument)
 void
 write_calls_init(void)
 {
+	prev_planner_hook = planner_hook;
+	planner_hook = plan_unhooked;
 	prev_needs_fmgr_hook = needs_fmgr_hook;
 	needs_fmgr_hook = needs_hook;
 	prev_fmgr_hook = fmgr_hook;

@@ -12,7 +12,7 @@
 
 #include "common/store.h"
 #include "common/compat.h"
-#include "nodes/primnodes.h"
+#include "nodes/plannodes.h"
 
 /*
  * Tell whether a function writes.  Besides the store's own, that is every PARALLEL UNSAFE function
@@ -28,6 +28,10 @@ extern bool write_call_is_possible(Oid function);
 
 /* Note that a plan can discard the rows for which it makes this call of such a function. */
 extern void write_call_mark(FuncExpr *call);
+
+/* Note, and tell, that a plan selects rows of the store for functions that write. */
+extern void write_call_mark_plan(PlannedStmt *plan);
+extern bool write_call_plan_is_marked(const PlannedStmt *plan);
 
 /* Before a write, raise the following error if a marked call is running. */
 extern void write_call_check(void);

@@ -27,6 +27,11 @@ CREATE FUNCTION item(name text, n integer) RETURNS jsonb IMMUTABLE RETURN jsonb_
 CREATE TABLE plain (object jsonb NOT NULL, api_group text DEFAULT '', version text DEFAULT 'v1',
 	kind text DEFAULT 'Item', namespace text DEFAULT 'shop',
 	name text GENERATED ALWAYS AS (object #>> '{metadata,name}') STORED, UNIQUE $KEY);
+CREATE FUNCTION remove(text) RETURNS text LANGUAGE sql
+	AS 'DELETE FROM $VIEW WHERE name = \$1 RETURNING name';
+CREATE FUNCTION sweep(text) RETURNS text STABLE RETURN (
+	SELECT (store.delete('Item', name, 'shop', api_version => 'v1')).op
+	FROM store.resources WHERE name = \$1);
 CREATE SEQUENCE calls;
 GRANT ALL ON plain, calls TO app;
 SQL
@@ -219,6 +224,12 @@ run($behind, 'ROLLBACK');
 is(after(insert('k'), "DELETE FROM $VIEW WHERE name = 'k'"), 'DELETE 1', 'a write sees a new row');
 is(after(insert('l'), "SELECT name FROM $VIEW WHERE name = 'l' FOR UPDATE"),
 	'SELECT 1 l', 'so does FOR UPDATE');
+is(after(insert('f1'), "SELECT d.op FROM store.resources AS r,"
+		  . " store.delete('Item', r.name, 'shop', api_version => 'v1') AS d WHERE r.name = 'f1'"),
+	'SELECT 1 Deleted', 'and a write function over many rows');
+is(after(insert('f2'), "SELECT remove(name) FROM $VIEW WHERE name = 'f2'"),
+	'SELECT 1 f2', "and a user's function over the view");
+is(after(insert('f3'), "SELECT sweep('f3')"), 'SELECT 1 Deleted', 'also within a STABLE function');
 is(after("DELETE FROM $VIEW WHERE name = 'l'", insert('l')), 'INSERT 0 1', 'and a deletion');
 is(after(insert('m'), "$REPEATABLE DELETE FROM $VIEW WHERE name = 'm'"),
 	'40001', 'REPEATABLE READ fails for a row that its snapshot lacks');
@@ -232,5 +243,7 @@ is(after(insert('p'), "$REPEATABLE DELETE FROM $VIEW WHERE name = 'm'"),
 $_->stop for $cluster->others($follower);
 run($behind, 'SET store.request_timeout = 200');
 is(run($behind, "DELETE FROM $VIEW WHERE false"), 'RS503', 'without a quorum, a write fails');
+is(run($behind, "SELECT remove(name) FROM store.resources WHERE name = 'none'"),
+	'SELECT 0', 'but a report with a volatile function works');
 
 done_testing();
