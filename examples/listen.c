@@ -45,7 +45,7 @@ main(int argc, char **argv)
 
 		/* Another member cannot help with a wrong argument, a missing grant, or RS410. */
 		if (state != NULL && (state[0] == '2' || state[0] == '4' || strcmp(state, "RS410") == 0))
-			return 1;
+			exit(1);
 		PQclear(result);
 		PQfinish(conn);
 	}

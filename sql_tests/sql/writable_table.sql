@@ -115,7 +115,8 @@ CREATE FUNCTION is_short(name text) RETURNS boolean LANGUAGE plpgsql
 SELECT DISTINCT ON (api_group) removed FROM stored, remove(name) AS removed;
 SELECT remove(name) FROM stored OFFSET 3;
 SELECT remove(name, false) FROM stored OFFSET 3;
-CREATE FUNCTION mislabeled(name text, really boolean) RETURNS text STABLE RETURN remove(name, really);
+CREATE FUNCTION mislabeled(name text, really boolean) RETURNS text STABLE
+	RETURN remove(name, really);
 SELECT mislabeled(name, true) FROM stored OFFSET 3;
 
 -- The planner still inlines a function after it could not in such a statement.
