@@ -20,8 +20,14 @@
 #include "utils/guc.h"
 #include "utils/varlena.h"
 
+/* Nothing here needs Kerberos' headers. */
+#undef ENABLE_GSS
+#include "libpq/auth.h"
+
 /* The inbox must hold the largest request that any member may be set to accept. */
 #define MIN_INBOX_KB	32768
+
+static ClientAuthentication_hook_type prev_ClientAuthentication_hook = NULL;
 
 char	   *store_database = NULL;
 char	   *store_node_name = NULL;
@@ -250,6 +256,25 @@ static const struct
 	&store_etcd_role, "", PGC_SIGHUP, 0, NULL}
 };
 
+/*
+ * Refuse misspelled settings only in the store's database: an application in another one may have
+ * its own, such as store.id.  The launcher warns of those in the files, so sessions do not.
+ */
+static void
+reserve_prefix(Port *port, int status)
+{
+	int			level = log_min_messages;
+
+	if (strcmp(port->database_name, store_database) == 0)
+	{
+		log_min_messages = Max(level, ERROR);
+		MarkGUCPrefixReserved("store");
+		log_min_messages = level;
+	}
+	if (prev_ClientAuthentication_hook)
+		prev_ClientAuthentication_hook(port, status);
+}
+
 void
 settings_define(void)
 {
@@ -321,7 +346,8 @@ settings_define(void)
 								numbers[i].value, numbers[i].initial, numbers[i].min,
 								numbers[i].max, numbers[i].context, numbers[i].flags,
 								numbers[i].check, NULL, NULL);
-	MarkGUCPrefixReserved("store");
+	prev_ClientAuthentication_hook = ClientAuthentication_hook;
+	ClientAuthentication_hook = reserve_prefix;
 }
 
 /*

@@ -322,6 +322,7 @@ store_launcher_main(Datum arg)
 	BackgroundWorkerInitializeConnection(NULL, NULL, 0);
 	if (!status_register(WORKER_LAUNCHER))
 		proc_exit(1);
+	MarkGUCPrefixReserved("store");	/* logs the misspelled settings */
 	watch_context = AllocSetContextCreate(CurrentMemoryContext, "store launcher watch",
 										  ALLOCSET_DEFAULT_SIZES);
 
