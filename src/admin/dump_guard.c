@@ -32,14 +32,31 @@ may_dump(void)
 								  pg_class_aclcheck(table, GetUserId(), ACL_SELECT) == ACLCHECK_OK);
 }
 
-PlannedStmt *
-dump_guard_prepare(PlannedStmt *statement, const char *text)
+/* A worker of a parallel dump locks each table before it reads that. */
+static PlannedStmt *
+prepare_lock(PlannedStmt *statement)
+{
+	const LockStmt *lock = (const LockStmt *) statement->utilityStmt;
+	const RangeVar *table = linitial(lock->relations);
+
+	if (list_length(lock->relations) > 1 || lock->mode != AccessShareLock ||
+		table->schemaname == NULL || strcmp(table->schemaname, STORE_SCHEMA) != 0 ||
+		strcmp(table->relname, "dumped_policies") != 0 || release_installed() == RELEASE_NONE ||
+		may_dump())
+		return statement;
+	statement = copyObject(statement);
+	((LockStmt *) statement->utilityStmt)->relations = NIL;
+	return statement;
+}
+
+static PlannedStmt *
+prepare_copy(PlannedStmt *statement, const char *text)
 {
 	const CopyStmt *copy = (const CopyStmt *) statement->utilityStmt;
 	RawStmt    *nothing;
 
 	/* pg_dump reads this table, and no other of the store. */
-	if (!IsA(copy, CopyStmt) || copy->query == NULL || copy->filename != NULL ||
+	if (copy->query == NULL || copy->filename != NULL ||
 		(strstr(text, "store.dumped_policies WHERE false") == NULL &&
 		 strstr(text, "\"store\".\"dumped_policies\" WHERE false") == NULL) ||
 		release_installed() == RELEASE_NONE)
@@ -55,4 +72,12 @@ dump_guard_prepare(PlannedStmt *statement, const char *text)
 	statement = copyObject(statement);
 	((CopyStmt *) statement->utilityStmt)->query = nothing->stmt;
 	return statement;
+}
+
+PlannedStmt *
+dump_guard_prepare(PlannedStmt *statement, const char *text)
+{
+	if (IsA(statement->utilityStmt, LockStmt))
+		return prepare_lock(statement);
+	return IsA(statement->utilityStmt, CopyStmt) ? prepare_copy(statement, text) : statement;
 }
