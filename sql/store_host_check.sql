@@ -26,6 +26,28 @@ SELECT 'standby', 'archive', 'this server archives its WAL, which a standby may 
 	'Before you raise max_worker_processes here, raise it on each standby and restart that.'
 WHERE current_setting('archive_mode') <> 'off'
 UNION ALL
+SELECT 'replication_role', rolname::text, format('a standby may connect as role "%s"', rolname),
+	'Before you raise max_worker_processes here, raise it on each standby and restart that.'
+FROM pg_roles
+WHERE rolreplication AND NOT rolsuper
+UNION ALL
+SELECT 'tls_consumer', name,
+	format('the standby or subscriber "%s" may verify the certificate of this server', name),
+	'Before you replace the certificate, add the new CA to the sslrootcert of that consumer.'
+FROM (SELECT coalesce(slot_name, application_name)
+	FROM pg_stat_replication JOIN pg_stat_ssl USING (pid)
+		LEFT JOIN pg_replication_slots ON active_pid = pid
+	WHERE ssl
+	UNION SELECT slot_name FROM pg_replication_slots WHERE NOT active) AS consumer (name)
+WHERE current_setting('ssl')::boolean
+UNION ALL
+SELECT 'schema_taken', nspname::text, format('database "%s" already has a schema "%s"',
+		current_database(), nspname),
+	'Give the store a database of its own (store.database), or rename the schema.'
+FROM pg_namespace
+WHERE nspname = 'store_internal' OR nspname = 'store'
+	AND oid IN (SELECT refobjid FROM pg_depend WHERE refclassid = 'pg_namespace'::regclass)
+UNION ALL
 SELECT 'owner_dump', rolname::text,
 	format('role "%s" owns tables in this database, and its pg_dump will include the extension',
 		rolname),

@@ -45,7 +45,7 @@ sql($host, <<"SQL");
 CREATE ROLE app LOGIN; CREATE ROLE backup LOGIN BYPASSRLS IN ROLE pg_read_all_data;
 CREATE ROLE plain_backup LOGIN IN ROLE pg_read_all_data;
 $ORDERS ALTER TABLE orders OWNER TO app; CREATE PUBLICATION warehouse FOR ALL TABLES;
-CREATE DATABASE shop OWNER app;
+CREATE DATABASE shop OWNER app; ALTER DATABASE shop SET store.region = 'north';
 SQL
 sql($host, <<'SQL', 'shop');
 CREATE SCHEMA store; CREATE TABLE store.events (id serial PRIMARY KEY);
@@ -77,7 +77,7 @@ sub all_work
 	my $id = sql($host, 'INSERT INTO orders DEFAULT VALUES RETURNING id');
 	my $has_order = "SELECT $id IN (SELECT id FROM orders)";
 	my (undef, $output, $messages) = $host->psql('shop', <<'SQL');
-LISTEN store;
+LISTEN store; SET store.id = 7;
 WITH e AS (INSERT INTO store.events DEFAULT VALUES RETURNING id) INSERT INTO store.tickets TABLE e;
 NOTIFY store, 'sold';
 SQL
@@ -133,6 +133,8 @@ sql($host, 'SELECT store.put(' . StoreCluster::configmap("c$_", 'hush') . ')') f
 all_work('after init');
 is(dumps('pg_dump', 'app', qw(--inserts --extension=plpgsql postgres)),
 	'works', 'the advised flag');
+my @parallel = (qw(pg_dump -U app -Fd -j2 -f), "$top/dump", '-d', $host->connstr('postgres'));
+is((capture(@parallel))[2], '', "the owner's parallel dump");
 
 my (undef, $codes, $warning) = $host->psql('postgres',
 	'BEGIN; CREATE PUBLICATION later FOR ALL TABLES; SELECT code FROM store.problems');

@@ -5,7 +5,7 @@
 Creates a server or adopts the one on the member's port, configures TLS and
 roles, and starts it.  A server without other work also gets data checksums and
 the production settings.  The command stops before any change if it would break
-a standby or a publication.  --dry-run shows each change and its effect.
+a standby or a subscriber.  --dry-run shows each change and its effect.
 
 Members can be initialized in any order; the cluster forms when the last one is.
 If the cluster already exists, the member joins it and gets its roles and grants.
@@ -44,12 +44,26 @@ from storectl.host import (
     major_upgrade,
     neighbors,
     preview,
+    startup,
     tuning,
 )
 from storectl.host.server import Server, check_shell_safe
 from storectl.host.supervisor import Supervisor
 from storectl.output import confirm, progress, report, wait_for, warn
 from storectl.pki import pem, signing
+
+# The command line overrides the files, and a restart keeps it.
+PENDING_SETTINGS = """
+    SELECT string_agg(name, ', ') FROM pg_settings
+    WHERE pending_restart AND source <> 'command line'
+"""
+# Outside of store.conf, an unknown name such as store.id can be an application's.
+INVALID_SETTINGS = r"""
+    SELECT string_agg(f.name, ', ')
+    FROM pg_file_settings AS f LEFT JOIN pg_settings AS s ON lower(s.name) = lower(f.name)
+    WHERE CASE WHEN s.name IS NULL AND f.name ~* '^store\.' THEN f.sourcefile ~ '/store\.conf$'
+        ELSE error IS NOT NULL AND source IS DISTINCT FROM 'command line' END
+"""
 
 
 def setting(text: str) -> tuple[str, str]:
@@ -73,6 +87,7 @@ def configure(parser: ArgumentParser) -> None:
     add("--upgraded-from", type=Path, metavar="DIR", help="old data directory of pg_upgrade")
     add("--listen", metavar="ADDRESS", help="(default: the member's IP address, or * for a name)")
     add("-c", "--set", type=setting, action="append", default=[], help="a setting, as NAME=VALUE")
+    add("--replace-certificate", action="store_true", help="even if a standby may verify it")
     add("--foreground", action="store_true", help="run the server until SIGINT or SIGTERM")
     add("--dry-run", action="store_true", help="show the changes, and make none")
     arguments.define(parser, run, connects=False, confirms=True, waits=True)
@@ -118,8 +133,7 @@ def confirm_adoption(server: Server, bundle: Bundle, options: Namespace) -> None
 def pending_restart(server: Server) -> str | None:
     session = server.connect("postgres")
     session.rows("TABLE pg_file_settings")  # updates pending_restart in this session
-    query = "SELECT string_agg(name, ', ') FROM pg_settings WHERE pending_restart"
-    names: str | None = session.value(query)
+    names: str | None = session.value(PENDING_SETTINGS)
     return names
 
 
@@ -156,13 +170,19 @@ def first_settings(server: Server, options: Namespace) -> dict[str, str]:
 def find_obstacles(
     server: Server, bundle: Bundle, files: dict[Path, bytes], options: Namespace
 ) -> list[CommandError]:
-    is_repeat = configuration.is_configured(server)
-    if (server.data / "standby.signal").exists():
+    is_first = not configuration.is_configured(server)
+    if (server.data / "standby.signal").exists() or creation.is_new(server):
         return []
+    errors, values = [], configuration.planned_settings(server, files)
+    if is_first:
+        errors += startup.of_revocation_lists(server, values, files[bundle.directory / "ca.crt"])
+        errors += startup.of_connections(server, values, len(bundle.members))
+    if restart_reasons(server, files):
+        errors += startup.obstacles(server, values, set(files))
     raised = neighbors.raised_settings(server, configuration.changed_settings(server, files))
-    if creation.is_new(server) or (is_repeat and not raised) or not checksums.obstacle(server):
-        return []
-    return neighbors.obstacles(server, bundle.database, raised, options)
+    if is_first or (raised and checksums.obstacle(server)):
+        errors += neighbors.obstacles(server, bundle.database, raised, is_first, options)
+    return errors
 
 
 def confirm_trust(
@@ -248,8 +268,7 @@ def record(session: Session, bundle: Bundle, options: Namespace) -> None:
 def enroll(server: Server, bundle: Bundle, source: Bundle, options: Namespace) -> None:
     # Without hot_standby, pg_ctl returns as soon as crash recovery begins.
     wait_for(lambda: "the server is starting" if server.is_starting() else None, options.timeout)
-    query = "SELECT string_agg(name, ', ') FROM pg_file_settings WHERE error IS NOT NULL"
-    if names := server.connect("postgres").value(query):
+    if names := server.connect("postgres").value(INVALID_SETTINGS):
         hint = f"Correct it with --set, or in postgresql.conf or store.conf of {server.directory}."
         raise CommandError(f"invalid value for {names}", hint)
     session = find_database(server, bundle.database)

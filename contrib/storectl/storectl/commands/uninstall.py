@@ -20,7 +20,7 @@ from storectl import arguments
 from storectl.cluster.member_state import settled_state_of
 from storectl.database import Session
 from storectl.errors import CommandError, Exit
-from storectl.host import configuration, creation, removal
+from storectl.host import configuration, creation, removal, startup
 from storectl.host.server import Server
 from storectl.host.settings_files import read_settings
 from storectl.output import confirm, progress, report, wait_for
@@ -62,6 +62,11 @@ def run(options: Namespace) -> Exit:
     path = removal.settings_file(server) if server else None
     if server is None or path is None:
         hint = "Name its data directory with --pgdata."
+        if server is not None:
+            hint = (
+                'To undo a manual installation, run "DROP EXTENSION store; DROP SCHEMA store",'
+                " remove store from shared_preload_libraries, and restart the server."
+            )
         raise CommandError('found no server that "storectl init" has configured', hint)
     database = read_settings(path).get("store.database", "postgres")
     if not server.is_running() and not configuration.is_configured(server):
@@ -69,6 +74,9 @@ def run(options: Namespace) -> Exit:
     session = open_store(server, database)
     if session and session.has_extension():
         check_not_needed(session)
+    files, _ = removal.restored_files(server)
+    for error in startup.obstacles(server, configuration.planned_settings(server, files), set()):
+        raise error
     confirm(
         options,
         f"All resources, keys and history in {server.data} will be deleted, and the server will be"
@@ -79,7 +87,7 @@ def run(options: Namespace) -> Exit:
     if session:
         removal.drop_extension(session)
         session.connection.close()
-    removal.drop_roles(server.connect("postgres"))
+    removal.drop_roles(server)
     removal.restore_files(server)
     progress("restarting the server")
     server.control("restart")

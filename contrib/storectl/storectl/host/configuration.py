@@ -151,6 +151,10 @@ def render(
     text, count = INCLUDE.subn(lambda _: include, text)
     files.edited[files.main] = os.fsdecode(text + (b"" if count else b"\n" + include + b"\n"))
 
+    if (old := own.get("store.database")) and (new := settings.get("store.database", old)) != old:
+        names = os.fsencode(f'"{old}"'), os.fsencode(f'"{new}"')
+        rules = HBA_BLOCK.sub(lambda match: match[0].replace(*names), rules)
+
     moved = {name: value for name, value in own.items() if name in MOVED}
     own = {name: value for name, value in own.items() if name not in MOVED}
     for name, value in (tuning.merge_hidden(server, moved, files.values()) | settings).items():
@@ -258,11 +262,17 @@ def plan(
     return render(server, home, previous, settings, hba_block(bundle.database))
 
 
-def changed_settings(server: Server, files: dict[Path, bytes]) -> dict[str, tuple[str | None, str]]:
-    """Return the value in the configuration files before and after they are written."""
+def planned_settings(server: Server, files: dict[Path, bytes]) -> dict[str, str]:
+    """Return the settings after files are written, including those of ALTER SYSTEM."""
     planned = SettingsFiles(server.directory)
     planned.edited = {path: os.fsdecode(content) for path, content in files.items()}
-    before, after = SettingsFiles(server.directory).values(), planned.values()
+    automatic = server.data / "postgresql.auto.conf"
+    return planned.values() | {each.name: each.value for each in planned.definitions(automatic)}
+
+
+def changed_settings(server: Server, files: dict[Path, bytes]) -> dict[str, tuple[str | None, str]]:
+    """Return the value in the configuration files before and after they are written."""
+    before, after = planned_settings(server, {}), planned_settings(server, files)
     return {name: (before.get(name), new) for name, new in after.items() if before.get(name) != new}
 
 

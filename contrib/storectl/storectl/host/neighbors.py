@@ -9,6 +9,8 @@ from argparse import Namespace
 from dataclasses import dataclass
 from typing import Any
 
+from storectl.bundle import PEER_ROLE
+from storectl.cluster.enrollment import ROLES
 from storectl.errors import CommandError
 from storectl.host.server import Server, execute
 from storectl.host.settings_files import SettingsFiles
@@ -18,7 +20,13 @@ CHECK = """
     SELECT pg_read_file(setting || '/extension/store_host_check.sql', 0, 100000, true)
     FROM pg_config WHERE name = 'SHAREDIR'
 """
-OF_DATABASE = ("all_tables_published", "owner_dump")
+OF_DATABASE = ("all_tables_published", "owner_dump", "schema_taken")
+ROLE_ATTRIBUTES = """
+    SELECT rolname AS name, CASE WHEN rolcanlogin THEN 'LOGIN' ELSE 'NOLOGIN' END
+        || CASE WHEN rolsuper THEN ' SUPERUSER' ELSE '' END
+        || CASE WHEN rolpassword IS NULL THEN '' ELSE ' PASSWORD' END AS attributes
+    FROM pg_authid WHERE rolname ~ '^store_'
+"""
 # A hot standby stops replaying if it has a lower value than its primary.
 STANDBY_MINIMUMS = (
     "max_connections",
@@ -69,6 +77,16 @@ def find(server: Server, database: str) -> list[Finding]:
     return [Finding(**row) for row in rows]
 
 
+def foreign_roles(server: Server) -> list[str]:
+    """Return the roles that have a name of ours, but another purpose.
+
+    A manual installation has a peer role too, which can have a password.
+    """
+    rows = query(server, "postgres", ROLE_ATTRIBUTES)
+    found = {row["name"]: row["attributes"] for row in rows if row["name"] != PEER_ROLE}
+    return [name for name, ours in ROLES.items() if found.get(name, ours) != ours]
+
+
 def raised_settings(server: Server, changes: dict[str, tuple[str | None, str]]) -> dict[str, str]:
     return {
         name: new
@@ -84,29 +102,53 @@ def standby_error(standbys: list[Finding], raised: dict[str, str]) -> CommandErr
     return CommandError(
         f"the store needs {settings}, and a standby with less would stop replaying:\n{reasons}",
         f"Nothing was changed. Set {settings} on each standby, and restart it. Then repeat this"
-        f' command with "{options}". A standby that verifies the certificate of this server must'
-        " also trust the ca.crt of the member's directory.",
+        f' command with "{options}".',
+    )
+
+
+def of_standbys(
+    server: Server, findings: list[Finding], raised: dict[str, str], given: dict[str, str]
+) -> list[CommandError]:
+    """A value from --set is deliberate."""
+    codes = ("standby",) if server.is_running() else ("standby", "replication_role")
+    standbys = [each for each in findings if each.code in codes]
+    if standbys and raised.keys() - given.keys():
+        return [standby_error(standbys, raised)]
+    if raised and (standbys or not server.is_running()):
+        settings = ", ".join(f"{name} = {value}" for name, value in raised.items())
+        warn(f"any standby of this server stops replaying unless it has at least {settings}")
+    return []
+
+
+def certificate_error(consumers: list[Finding]) -> CommandError:
+    reasons = "\n".join(finding.message for finding in consumers)
+    return CommandError(
+        f"the server would get the cluster's certificate and CA:\n{reasons}",
+        "Nothing was changed. If a consumer has an sslrootcert, append the ca.crt of the member's"
+        ' directory to that file. If it logs in with a certificate, issue one with "storectl certs'
+        ' --client". Then repeat this command with --replace-certificate.',
     )
 
 
 def obstacles(
-    server: Server, database: str, raised: dict[str, str], options: Namespace
+    server: Server, database: str, raised: dict[str, str], is_first: bool, options: Namespace
 ) -> list[CommandError]:
-    """Return the reasons not to go on, and warn of the rest.  A value from --set is deliberate."""
+    """Return the reasons not to go on, and warn of the rest."""
     findings, given = find(server, database), dict(options.set)
-    errors = []
-    if (standbys := [each for each in findings if each.code == "standby"]) and raised:
-        if raised.keys() - given.keys():
-            errors.append(standby_error(standbys, raised))
-        else:
-            warn(f"standbys stop replaying unless they have at least this {', '.join(raised)}")
-    elif raised and not server.is_running():
-        warn("the server is stopped, so a standby without a replication slot cannot be found")
+    errors = of_standbys(server, findings, raised, given)
+    consumers = [each for each in findings if each.code == "tls_consumer"]
+    if consumers and is_first and not options.replace_certificate:
+        errors.append(certificate_error(consumers))
+    if is_first and (roles := foreign_roles(server)):
+        hint = "Nothing was changed. Rename yours with ALTER ROLE."
+        errors.append(CommandError(f"init needs the role name {', '.join(roles)}", hint))
     allows = (SettingsFiles(server.directory).values() | given).get("store.allow_publication", "")
+    is_allowed = allows.lower() in ("on", "true")
+    refused = ("schema_taken",) if is_allowed else ("schema_taken", "all_tables_published")
     for finding in findings:
         if finding.code == "owner_dump":
             warn(f"{finding.message}.\n{finding.hint}")
-        elif finding.code == "all_tables_published" and allows.lower() not in ("on", "true"):
+        elif finding.code in refused:
             hint = f'{finding.hint} The database is chosen by "storectl certs --database".'
             errors.append(CommandError(finding.message, hint))
     return errors

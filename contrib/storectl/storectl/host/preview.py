@@ -4,7 +4,7 @@ from pathlib import Path
 
 from storectl.bundle import Bundle
 from storectl.cluster.enrollment import ROLES
-from storectl.host import checksums, configuration, tuning
+from storectl.host import checksums, configuration, startup, tuning
 from storectl.host.server import Server
 
 Change = dict[str, str]
@@ -21,7 +21,9 @@ EFFECTS = {
     "ssl_cert_file": TLS,
     "ssl_key_file": TLS,
     "ssl_ca_file": "Client certificates of any other CA are refused.",
-    "store.etcd_listen": "The server accepts etcd clients there.",
+    "store.etcd_listen": "The server accepts etcd clients there. That takes"
+    f" {startup.ETCD_SESSIONS} of max_connections, and {startup.RESERVED_PER_MEMBER} more are"
+    " reserved for each member.",
     "min_wal_size": "The WAL keeps this much disk space.",
     "max_wal_size": "The WAL can take this much disk space.",
     "wal_buffers": "The server takes this much more memory.",

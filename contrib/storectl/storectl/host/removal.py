@@ -15,6 +15,7 @@ from storectl.cluster.enrollment import ROLES
 from storectl.database import Session, describe
 from storectl.errors import CommandError
 from storectl.files import write_file
+from storectl.host import neighbors
 from storectl.host.configuration import (
     CERTIFICATES,
     DATABASE_COMMENT,
@@ -24,7 +25,7 @@ from storectl.host.configuration import (
     included_file,
 )
 from storectl.host.server import Server, original_user
-from storectl.host.settings_files import SettingsFiles, list_items, read_settings
+from storectl.host.settings_files import SettingsFiles, list_items
 from storectl.output import warn
 
 DATA_FILES = ("store_member", "store_new_member", "store_last_check", "store_damage_log")
@@ -33,8 +34,14 @@ STORED_SETTINGS = r"""
     SELECT datname, rolname, split_part(item, '=', 1) AS name
     FROM pg_db_role_setting LEFT JOIN pg_database AS d ON d.oid = setdatabase
         LEFT JOIN pg_roles AS r ON r.oid = setrole, unnest(setconfig) AS item
-    WHERE item ~ '^store(ctl)?\.'
+    WHERE item ~ '^storectl\.'
+        OR split_part(item, '=', 1) IN (SELECT name FROM pg_settings WHERE name ~ '^store\.')
 """
+AUTOMATIC_SETTINGS = r"""
+    SELECT name FROM pg_file_settings AS f JOIN pg_settings USING (name)
+    WHERE name ~ '^store\.' AND f.sourcefile ~ '/postgresql\.auto\.conf$'
+"""
+EXISTING_ROLES = "SELECT rolname AS name FROM pg_roles WHERE rolname = ANY (%s)"
 GROUP_MEMBERS = """
     SELECT string_agg(DISTINCT member::regrole::text, ', ')
     FROM pg_auth_members JOIN pg_roles AS r ON r.oid = roleid WHERE rolname = ANY (%s)
@@ -53,13 +60,15 @@ def settings_file(server: Server) -> Path | None:
     return path.resolve() if path.exists() else None
 
 
-def drop_unless_used(session: Session, statement: object) -> None:
+def drop_unless_used(session: Session, statement: object, advice: str) -> bool:
     try:
         session.rows(statement)
     except psycopg2.Error as error:
         if error.pgcode != DEPENDENT_OBJECTS_STILL_EXIST:
             raise
-        warn(describe(error))
+        warn(f"{describe(error)}\n{advice}")
+        return False
+    return True
 
 
 def drop_extension(session: Session) -> None:
@@ -71,10 +80,13 @@ def drop_extension(session: Session) -> None:
             raise
         problem = f"your objects depend on the extension:\n{error.diag.message_detail}"
         raise CommandError(problem, "Nothing was changed. Drop them first.") from None
-    drop_unless_used(session, "DROP SCHEMA IF EXISTS store")
+    if not drop_unless_used(session, "DROP SCHEMA IF EXISTS store", "The schema is kept."):
+        for row in session.rows(EXISTING_ROLES, list(ROLES)):
+            session.rows(SQL("REVOKE ALL ON SCHEMA store FROM {}").format(Identifier(row["name"])))
 
 
-def drop_roles(session: Session) -> None:
+def drop_roles(server: Server) -> None:
+    session = server.connect("postgres")
     session.rows("SET client_min_messages = error")
     for row in session.rows(STORED_SETTINGS):
         role = Identifier(row["rolname"]) if row["rolname"] else SQL("ALL")
@@ -84,32 +96,49 @@ def drop_roles(session: Session) -> None:
         session.rows(SQL("ALTER ROLE {} {} RESET {}").format(role, place, Identifier(row["name"])))
     if members := session.value(GROUP_MEMBERS, [CERTIFICATE_GROUP, PASSWORD_GROUP]):
         warn(f"these roles are kept, because other databases may use them: {members}")
-    for name in ROLES:
-        drop_unless_used(session, SQL("DROP ROLE IF EXISTS {}").format(Identifier(name)))
+    if foreign := neighbors.foreign_roles(server):
+        warn(f"these roles are kept, because they differ from those of init: {', '.join(foreign)}")
+    for name in (name for name in ROLES if name not in foreign):
+        advice = (
+            f'To drop it, run "REASSIGN OWNED BY {name} TO CURRENT_USER; DROP OWNED BY {name}" in'
+            f' those databases, and then "DROP ROLE {name}".'
+        )
+        drop_unless_used(session, SQL("DROP ROLE IF EXISTS {}").format(Identifier(name)), advice)
 
 
-def restore_files(server: Server) -> None:
-    session = server.connect("postgres")
-    for name in read_settings(server.data / "postgresql.auto.conf"):
-        if name.startswith("store."):
-            session.rows(SQL("ALTER SYSTEM RESET {}").format(Identifier(name)))
-    hba = Path(server.setting("hba_file"))
-    write_file(hba, HBA_BLOCK.sub(b"", hba.read_bytes()))
-
-    files = SettingsFiles(server.directory, ignored=SETTINGS_FILE)
-    if kept := [name for name in files.restore() if name != LIBRARIES]:
-        warn(f"these settings are kept, because you have changed them: {', '.join(kept)}")
-    if found := files.effective().get(LIBRARIES):
-        others = [item for item in list_items(found.value) if item.strip('"') != "store"]
-        if others != list_items(found.value):
+def remove_library(files: SettingsFiles, path: Path) -> None:
+    """Also edit definitions that a later one overrides.  Going backwards keeps the positions."""
+    for found in reversed(list(files.definitions(path))):
+        items = list_items(found.value) if found.name == LIBRARIES else []
+        others = [item for item in items if Path(item.strip('"')).stem != "store"]
+        if others != items:
             files.replace(found, ",".join(others))
+
+
+def restored_files(server: Server) -> tuple[dict[Path, bytes], list[str]]:
+    """Return the files without the store, and the settings that stay because they were edited."""
+    files = SettingsFiles(server.directory, ignored=SETTINGS_FILE)
+    kept = [name for name in files.restore() if name != LIBRARIES]
+    remove_library(files, files.main)
+    remove_library(files, server.data / "postgresql.auto.conf")
     include = re.compile(rb"\n?" + INCLUDE.pattern + rb"\r?\n?", re.M)
     text = os.fsencode(files.text(files.main))
     if match := include.search(text):
         # init adds a line break before the directive, which must stay if other lines follow.
         joint = b"\n" if text[match.end() :] and not text[: match.start()].endswith(b"\n") else b""
         files.edited[files.main] = os.fsdecode(text[: match.start()] + joint + text[match.end() :])
-    for path, content in files.files().items():
+    hba = Path(server.setting("hba_file"))
+    return {hba: HBA_BLOCK.sub(b"", hba.read_bytes())} | files.files(), kept
+
+
+def restore_files(server: Server) -> None:
+    session = server.connect("postgres")
+    for row in session.rows(AUTOMATIC_SETTINGS):
+        session.rows(SQL("ALTER SYSTEM RESET {}").format(Identifier(row["name"])))
+    files, kept = restored_files(server)
+    if kept:
+        warn(f"these settings are kept, because you have changed them: {', '.join(kept)}")
+    for path, content in files.items():
         write_file(path, content)
 
 

@@ -175,7 +175,10 @@ class Server:
         if len(lines) < 6:
             raise CommandError("the server is starting", code=Exit.UNAVAILABLE)
         address = {"host": lines[4] or "localhost", "port": lines[3], "dbname": database}
-        return Session(address, bare=True)
+        session = Session(address, bare=True)
+        # Like the store's workers, do not wait for a synchronous standby, which may be absent.
+        session.rows("SET synchronous_commit = local")
+        return session
 
 
 class DebianServer(Server):
