@@ -11,6 +11,7 @@
  */
 #include "admin/host_check.h"
 
+#include "access/xact.h"
 #include "api/api.h"
 #include "catalog/pg_type.h"
 #include "common/compat.h"
@@ -43,7 +44,7 @@ find(const char *code)
 
 	(void) set_config_option("search_path", "pg_catalog, pg_temp", PGC_USERSET, PGC_S_SESSION,
 							 GUC_ACTION_SAVE, true, 0, false);
-	PushActiveSnapshot(GetLatestSnapshot());
+	PushActiveSnapshot(IsInParallelMode() ? GetActiveSnapshot() : GetLatestSnapshot());
 	if (SPI_execute_with_args(check_query, 1, &(Oid) {TEXTOID}, &argument, NULL, true, 0) !=
 		SPI_OK_SELECT)
 		elog(ERROR, "could not check the host server");
