@@ -150,6 +150,8 @@ is_deeply([ sort glob "$top/dated/*" ],
 like(slurp_file("$top/age.prom"), qr/^store_backup_last_success_timestamp_seconds \d+$/m, 'metric');
 fails(save($node, "$top/dated", '--keep=0'), 2, qr/positive count/, 'at least one is kept');
 
+# Two snapshots of one revision in the same second would have the same name.
+change($node, 99);
 my $full = dated($node, '--history');
 change($node, 10);
 fails(save($node, "$top/dated", '--keep=1'), 0, qr/has the history/, 'pruning without --history');
@@ -158,7 +160,7 @@ dated($node, '--history', '--keep=1');
 ok(!-e $full, 'a newer history replaces it');
 
 my ($intact, $decayed) = map { change($node, $_) && dated($node, '--history') } 11, 12;
-my $bytes = slurp_file($decayed);
+$bytes = slurp_file($decayed);
 substr $bytes, length($bytes) / 2, 1, ~substr($bytes, length($bytes) / 2, 1);
 unlink $decayed or die "unlink: $!";
 append_to_file($decayed, $bytes);

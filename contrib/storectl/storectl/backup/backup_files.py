@@ -129,7 +129,7 @@ def prune(latest: SnapshotFile, directory: Path, count: int) -> None:
         more = f" and {len(better) - 1} more" if len(better) > 1 else ""
         warn(f"not counting or deleting {better[0].path}{more}: it {advantage(better[0], latest)}")
     others = [file for file in others if file not in better]
-    others.sort(key=lambda file: file.saved_at, reverse=True)
+    others.sort(key=lambda file: (file.saved_at, file.revision), reverse=True)
     missing = count - 1
     while 0 < missing < len(others):
         missing -= is_usable(others.pop(0))
