@@ -296,7 +296,7 @@ commit_writes(bool may_repeat, bool with_results)
 	MemoryContext caller = MemoryContextSwitchTo(pending.memory);
 	List	   *comparisons = list_parts(true);
 	List	   *writes = list_parts(false);
-	Answer		answer;
+	Answer		answer = {0};
 	bool		is_done = !is_needed(comparisons, writes) || propose(comparisons, writes, &answer);
 
 	if (!is_done && !may_repeat)

@@ -239,7 +239,7 @@ my @calls = (
 	q{SELECT store_internal.raft_stored('a')},
 	q{SELECT store.field('{}', '{a}'), store.field_index_ddl('Pod', '{a}')},
 	q{INSERT INTO store.writable_resources (object) VALUES ('{"apiVersion": "v1", "kind": "Item",
-		"metadata": {"name": "a"}}'); TABLE store.writable_resources},
+		"metadata": {"name": "a"}}'); TABLE store.writable_resources FOR UPDATE},
 	'TABLE store.certificates; TABLE store.member_config',
 	q{TABLE store.mirrors; SELECT store_internal.sees_prefix('/')},
 	q{SELECT store_internal.find_garbage('{00000000-0000-0000-0000-000000000000}', 1, 0)},
@@ -273,6 +273,7 @@ my @calls = (
 	  . 'COMMIT',
 	q{SELECT store_internal.raft_identity(), store_internal.raft_digest(4, 2),
 		store_internal.raft_steer('look', 'node')},
+	q{CALL store.listen('store', store.barrier()::pg_catalog.text)},
 	'LISTEN store');
 my @trapped;
 for my $call (@calls)

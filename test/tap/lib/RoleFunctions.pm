@@ -81,7 +81,7 @@ my %FUNCTIONS = (
 	quantity => [ 'read', q{'1'} ],
 	read_access => [ 'read', '' ], channel => [ 'read', '' ],
 	watch_events => [ 'read', '0', 'partly' ],
-	listen => [ 'read', undef ],    # sends notifications; 380_access_matrix.pl checks them
+	listen => [ 'read', undef ],    # it sends notifications, and returns nothing
 	pending_resources => [ 'write', '' ], lock_row => [ 'write', join ', ', ('NULL') x 6 ],
 	restore_index => [ 'trigger', '' ], write_row => [ 'trigger', '' ],
 	guard => [ 'trigger', '' ], restore_policy => [ 'trigger', '' ]);

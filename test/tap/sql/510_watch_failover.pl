@@ -37,16 +37,17 @@ SQL
 # ----------------------------------------------------------------------------
 
 my $start = sql($nodes[0], 'SELECT store.barrier()');
+my $channel = sql($nodes[0], q{SELECT store.channel('', 'ConfigMap', 'shop')});
 my $hosts = sprintf 'host=%s port=%s dbname=postgres user=watcher',
   join(',', map { $_->host } @nodes), join(',', map { $_->port } @nodes);
 my %programs = (
 	watch_c => [ 'build/watch_example', $hosts, qw(ConfigMap shop) ],
 	watch_py => [ 'examples/watch.py', $hosts, qw(ConfigMap shop) ],
 	listen_c => [
-		'build/listen_example', 'store.ConfigMap.shop', $start,
+		'build/listen_example', $channel, $start,
 		map { $_->connstr('postgres') . ' user=watcher' } @nodes
 	],
-	listen_py => [ 'examples/listen.py', 'store.ConfigMap.shop', $start, $hosts ]);
+	listen_py => [ 'examples/listen.py', $channel, $start, $hosts ]);
 my @clients = (sort(keys %programs), 'watch_sql');
 my %pids;
 

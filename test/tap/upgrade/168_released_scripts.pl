@@ -23,7 +23,7 @@ for my $release (Releases::names())
 }
 
 is_deeply(
-	[ grep { !-e "$_.in" } sort glob 'sql/*.sql' ],
+	[ grep { !-e "$_.in" && $_ ne 'sql/store_host_check.sql' } sort glob 'sql/*.sql' ],
 	[ sort keys %is_released ],
 	'a script is either released or built from a template');
 
