@@ -194,11 +194,13 @@ start_statement(QueryDesc *query, int flags)
 	{
 		start_executor(query, flags);
 	}
-	PG_FINALLY();
+	PG_CATCH();
 	{
 		is_counting = was_counting;
+		PG_RE_THROW();
 	}
 	PG_END_TRY();
+	is_counting = was_counting;
 
 	statement = MemoryContextAlloc(query->estate->es_query_cxt, sizeof(ViewStatement));
 	*statement = (ViewStatement) {

@@ -187,11 +187,13 @@ plan_unhooked(Query *parse, const char *text, int options, ParamListInfo params)
 	{
 		result = plan(parse, text, options, params);
 	}
-	PG_FINALLY();
+	PG_CATCH();
 	{
 		is_planning = false;
+		PG_RE_THROW();
 	}
 	PG_END_TRY();
+	is_planning = false;
 	return result;
 }
 
