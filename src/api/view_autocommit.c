@@ -33,22 +33,12 @@
 #undef ENABLE_GSS
 #include "libpq/libpq.h"
 
-/* The inputs of RETURNING, in the order in which they are restored.  Two can be the same slot. */
-enum
-{
-	SLOT_SOURCE,
-	SLOT_OLD,
-	SLOT_ROW,					/* without "returning", the result row */
-	N_SLOTS
-};
-
 typedef struct KeptRows
 {
 	DestReceiver pub;
-	Tuplestorestate *tuples;	/* for each row, those of the slots that exist */
-	uint64		n_rows;
+	Tuplestorestate *tuples;	/* the results, or the rows that RETURNING has read */
 	ProjectionInfo *returning;	/* NULL: the results are final */
-	TupleTableSlot *slots[N_SLOTS];
+	List	   *inputs;			/* with "returning", the ReturningInputs of each row */
 } KeptRows;
 
 /* ------------------------------------------------------------------------
@@ -126,17 +116,20 @@ static bool
 keep_row(TupleTableSlot *result, DestReceiver *self)
 {
 	KeptRows   *kept = (KeptRows *) self;
-	const ExprContext *inputs = kept->returning ? kept->returning->pi_exprContext : NULL;
+	ReturningInputs *inputs;
 
-	kept->slots[SLOT_SOURCE] = inputs ? inputs->ecxt_outertuple : NULL;
-	kept->slots[SLOT_OLD] = inputs ? context_old_row(inputs) : NULL;
-	kept->slots[SLOT_ROW] = inputs ? inputs->ecxt_scantuple : result;
-	for (int i = 0; i < N_SLOTS; i++)
+	if (kept->returning == NULL)
 	{
-		if (kept->slots[i] != NULL)
-			tuplestore_puttupleslot(kept->tuples, kept->slots[i]);
+		tuplestore_puttupleslot(kept->tuples, result);
+		return true;
 	}
-	kept->n_rows++;
+	inputs = palloc(sizeof(ReturningInputs));
+	*inputs = get_returning_inputs(kept->returning);
+	kept->inputs = lappend(kept->inputs, inputs);
+	tuplestore_puttupleslot(kept->tuples, inputs->source);
+	if (inputs->old_row != NULL)
+		tuplestore_puttupleslot(kept->tuples, inputs->old_row);
+	tuplestore_puttupleslot(kept->tuples, inputs->row);
 	return true;
 }
 
@@ -156,51 +149,65 @@ view_autocommit_is_repeating(const QueryDesc *query)
 	return query->dest != NULL && query->dest->receiveSlot == keep_row;
 }
 
-static TupleTableSlot *
-return_committed(const KeptRows *kept)
+static void
+restore_row(const KeptRows *kept, TupleTableSlot *slot)
 {
-	ExprContext *inputs = kept->returning->pi_exprContext;
-	MemoryContext caller = MemoryContextSwitchTo(inputs->ecxt_per_tuple_memory);
-	Row			row = view_row_of_slot(kept->slots[SLOT_ROW]);
-	ResourceKey key = view_row_key(&row);
-	const StoredObject *committed = pending_writes_committed(&key);
+	TupleTableSlot *reader = MakeSingleTupleTableSlot(slot->tts_tupleDescriptor,
+													  &TTSOpsMinimalTuple);
 
-	if (committed != NULL)
+	if (!tuplestore_gettupleslot(kept->tuples, true, false, reader))
+		elog(ERROR, "a row of RETURNING was not kept");
+	ExecCopySlot(slot, reader);
+	ExecDropSingleTupleTableSlot(reader);
+}
+
+static TupleTableSlot *
+return_committed(const KeptRows *kept, const ReturningInputs *inputs)
+{
+	ExprContext *context = kept->returning->pi_exprContext;
+
+	ResetExprContext(context);
+
+	/* Two of these can be the same slot, so the written row comes last. */
+	restore_row(kept, inputs->source);
+	if (inputs->old_row != NULL)
+		restore_row(kept, inputs->old_row);
+	restore_row(kept, inputs->row);
+
+	if (inputs->action == NULL || inputs->action->mas_action->commandType != CMD_DELETE)
 	{
-		row = view_row_make(&key, committed);
-		view_row_store(&row, kept->slots[SLOT_ROW]);
+		MemoryContext caller = MemoryContextSwitchTo(context->ecxt_per_tuple_memory);
+		Row			row = view_row_of_slot(inputs->row);
+		ResourceKey key = view_row_key(&row);
+		const StoredObject *committed = pending_writes_committed(&key);
+
+		if (committed != NULL)
+		{
+			row = view_row_make(&key, committed);
+			view_row_store(&row, inputs->row);
+		}
+		MemoryContextSwitchTo(caller);
 	}
-	MemoryContextSwitchTo(caller);
-	inputs->ecxt_outertuple = kept->slots[SLOT_SOURCE];
-	inputs->ecxt_scantuple = kept->slots[SLOT_ROW];
+	set_returning_inputs(kept->returning, inputs);
 	return ExecProject(kept->returning);
 }
 
 static void
 deliver(const KeptRows *kept, const QueryDesc *attempt, DestReceiver *client)
 {
-	TupleTableSlot *readers[N_SLOTS] = {0};
-
-	for (int i = 0; i < N_SLOTS; i++)
-	{
-		if (kept->slots[i] != NULL)
-			readers[i] = ExecInitExtraTupleSlot(attempt->estate,
-												kept->slots[i]->tts_tupleDescriptor,
-												&TTSOpsMinimalTuple);
-	}
 	client->rStartup(client, attempt->operation, attempt->tupDesc);
-	for (uint64 n = 0; n < kept->n_rows; n++)
+	if (kept->returning != NULL)
 	{
-		if (kept->returning != NULL)
-			ResetExprContext(kept->returning->pi_exprContext);
-		for (int i = 0; i < N_SLOTS; i++)
-		{
-			if (readers[i] != NULL &&
-				tuplestore_gettupleslot(kept->tuples, true, false, readers[i]))
-				ExecCopySlot(kept->slots[i], readers[i]);
-		}
-		(void) client->receiveSlot(kept->returning ? return_committed(kept) : kept->slots[SLOT_ROW],
-								   client);
+		foreach_ptr(ReturningInputs, inputs, kept->inputs)
+			(void) client->receiveSlot(return_committed(kept, inputs), client);
+	}
+	else
+	{
+		TupleTableSlot *result = ExecInitExtraTupleSlot(attempt->estate, attempt->tupDesc,
+														&TTSOpsMinimalTuple);
+
+		while (tuplestore_gettupleslot(kept->tuples, true, false, result))
+			(void) client->receiveSlot(result, client);
 	}
 	client->rShutdown(client);
 }
@@ -216,9 +223,8 @@ run_attempt(QueryDesc *attempt, KeptRows *kept, ExecutorRun_hook_type run)
 	bool		execute_once pg_attribute_unused() = true;
 
 	tuplestore_clear(kept->tuples);
-	memset(kept->slots, 0, sizeof(kept->slots));
-	kept->n_rows = 0;
-	if (attempt->operation == CMD_INSERT || attempt->operation == CMD_UPDATE)
+	kept->inputs = NIL;
+	if (attempt->operation != CMD_SELECT && attempt->operation != CMD_DELETE)
 		kept->returning =
 			castNode(ModifyTableState, attempt->planstate)->resultRelInfo->ri_projectReturning;
 	run(attempt, ForwardScanDirection, 0 EXECUTE_ONCE_ARGUMENT);

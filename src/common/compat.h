@@ -181,12 +181,50 @@ tbm_next_block(TBMPrivateIterator *iterator)
 #define EXECUTE_ONCE_ARGUMENT	, execute_once
 #endif
 
-/* Since 18, RETURNING can refer to the old row. */
-#if PG_VERSION_NUM >= 180000
-#define context_old_row(econtext)	((econtext)->ecxt_oldtuple)
-#else
-#define context_old_row(econtext)	((TupleTableSlot *) NULL)
+/* What RETURNING reads.  Since 17, that includes MERGE's action; since 18, the old and new rows. */
+typedef struct ReturningInputs
+{
+	TupleTableSlot *source;
+	TupleTableSlot *row;
+	TupleTableSlot *old_row;
+	TupleTableSlot *new_row;
+	MergeActionState *action;
+	uint8		flags;
+} ReturningInputs;
+
+static inline ReturningInputs
+get_returning_inputs(const ProjectionInfo *returning)
+{
+	const ExprContext *context = returning->pi_exprContext;
+	ReturningInputs inputs = {.source = context->ecxt_outertuple,.row = context->ecxt_scantuple};
+
+#if PG_VERSION_NUM >= 170000
+	inputs.action = castNode(ModifyTableState, returning->pi_state.parent)->mt_merge_action;
 #endif
+#if PG_VERSION_NUM >= 180000
+	inputs.old_row = context->ecxt_oldtuple;
+	inputs.new_row = context->ecxt_newtuple;
+	inputs.flags = returning->pi_state.flags;
+#endif
+	return inputs;
+}
+
+static inline void
+set_returning_inputs(ProjectionInfo *returning, const ReturningInputs *inputs)
+{
+	ExprContext *context = returning->pi_exprContext;
+
+	context->ecxt_outertuple = inputs->source;
+	context->ecxt_scantuple = inputs->row;
+#if PG_VERSION_NUM >= 170000
+	castNode(ModifyTableState, returning->pi_state.parent)->mt_merge_action = inputs->action;
+#endif
+#if PG_VERSION_NUM >= 180000
+	context->ecxt_oldtuple = inputs->old_row;
+	context->ecxt_newtuple = inputs->new_row;
+	returning->pi_state.flags = inputs->flags;
+#endif
+}
 
 /* Since 16, a subquery that has replaced a view keeps its OID.  Before, the rule's OLD has it. */
 static inline Oid

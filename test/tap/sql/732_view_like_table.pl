@@ -16,6 +16,8 @@ my $cluster = StoreCluster->new(steady => 1);
 my @nodes = $cluster->nodes;
 my $VIEW = 'store.writable_resources';
 my $KEY = '(api_group, version, kind, namespace, name)';
+my $HAS_MERGE = $nodes[0]->pg_version >= 17;    # for views
+my $HAS_OLD_AND_NEW = $nodes[0]->pg_version >= 18;
 my $N = q{(object ->> 'n')::integer};
 
 $_->safe_psql('postgres', <<"SQL") for @nodes;
@@ -63,6 +65,10 @@ sub draw_statement
 	my $insert = "INSERT INTO @ AS t (object) VALUES $values";
 	my $upsert = "$insert ON CONFLICT $KEY DO UPDATE SET object =";
 	my $update = "UPDATE @ AS t SET object =";
+	my $merge = "MERGE INTO @ AS t USING (SELECT '" . pick('a' .. 'f') . "') AS s (new)"
+	  . " ON name = new WHEN MATCHED AND $N > 5 THEN DELETE"
+	  . " WHEN MATCHED THEN UPDATE SET object = item(name, $N + 1)"
+	  . ' WHEN NOT MATCHED THEN INSERT (object) VALUES (item(new, 0))';
 
 	return pick(
 		$insert, $insert, "$insert ON CONFLICT DO NOTHING", "$insert ON CONFLICT $KEY DO NOTHING",
@@ -70,7 +76,7 @@ sub draw_statement
 		"$update item(name, $N + 1) WHERE $where", "$update object WHERE $where",
 		"$update item(name, 12 / $N) WHERE $where", "$update NULL WHERE $where",
 		"$update item(name, 1) FROM generate_series(1, 2) WHERE $where",
-		"DELETE FROM @ WHERE $where")
+		"DELETE FROM @ WHERE $where", $HAS_MERGE ? $merge : ())
 	  . pick('', " RETURNING name, $N");
 }
 
@@ -166,6 +172,37 @@ my $count_up = sub {
 };
 is_deeply(tally(race(10, $count_up)), { map { ("INSERT 0 1 $_" => 10) } 1 .. 4 },
 	'racing upserts all count');
+
+if ($HAS_MERGE)
+{
+	my $merge = "MERGE INTO $VIEW USING (SELECT) AS s ON name = 'u1'"
+	  . " WHEN MATCHED THEN UPDATE SET object = item(name, $N + 1) RETURNING resource_version";
+	my @outcomes = race(5, sub { shift->ask($merge) });
+
+	is(scalar(grep { /^MERGE 1 / } keys %{ tally(@outcomes) }),
+		20, 'each concurrent MERGE succeeds');
+
+	run($table, "INSERT INTO $VIEW (object) VALUES (item('m1', 1)), (item('m2', 2))");
+	my $read = $table->query('SHOW store.committed_version')->{rows}[0][0];
+	my $rows = $table->query(<<"SQL")->{rows};
+MERGE INTO $VIEW USING unnest('{m3,m1,m2}'::text[]) AS s (wanted) ON name = wanted
+WHEN MATCHED AND name = 'm1' THEN DELETE
+WHEN MATCHED THEN UPDATE SET object = item(name, 3)
+WHEN NOT MATCHED THEN INSERT (object) VALUES (item(wanted, 0))
+RETURNING wanted, merge_action(), resource_version
+@{[ $HAS_OLD_AND_NEW ? ', old.resource_version, new.resource_version' : '' ]}
+SQL
+	my $written = $table->query('SHOW store.committed_version')->{rows}[0][0];
+	my @expected = (
+		[ 'm1', 'DELETE', $read, $read, undef ],
+		[ 'm2', 'UPDATE', $written, $read, $written ],
+		[ 'm3', 'INSERT', $written, undef, $written ]);
+
+	splice(@$_, 3) for $HAS_OLD_AND_NEW ? () : @expected;
+	is_deeply([ sort { $a->[0] cmp $b->[0] } @$rows ],
+		\@expected, 'MERGE returns the action and the committed version of each row');
+	run($table, "DELETE FROM $VIEW WHERE name LIKE 'm_'");
+}
 
 race(10, sub { shift->ask("$INCREMENT, nextval('calls')") });
 is(sum(map { $_->safe_psql('postgres', 'SELECT last_value FROM calls') } @nodes),
