@@ -501,7 +501,8 @@ inspect_query(Node *node, void *context)
 	if (!IsA(node, Query))
 		return expression_tree_walker(node, inspect_query, context);
 	statement->has_distinct_on |= ((Query *) node)->hasDistinctOn;
-	return query_tree_walker((Query *) node, inspect_query, context, QTW_IGNORE_JOINALIASES);
+	return query_has_subqueries((Query *) node) &&
+		query_tree_walker((Query *) node, inspect_query, context, QTW_IGNORE_JOINALIASES);
 }
 
 /* A subplan is numbered after those that it uses. */

@@ -23,6 +23,7 @@
 #include "api/write_calls.h"
 
 #include "catalog/namespace.h"
+#include "common/release.h"
 #include "nodes/nodeFuncs.h"
 #include "parser/analyze.h"
 #include "parser/parse_node.h"
@@ -154,7 +155,8 @@ check_statement(ParseState *pstate, Query *query, JumbleState *jstate)
 		check_unanalyzed(pstate, (Node *) ((RuleStmt *) utility)->actions);
 	else if (utility != NULL)
 		query = UtilityContainsQuery(utility);
-	(void) find_repeated((Node *) query, &walk);
+	if (query != NULL && release_installed() != RELEASE_NONE)
+		(void) find_repeated((Node *) query, &walk);
 }
 
 void

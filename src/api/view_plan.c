@@ -123,12 +123,13 @@ prepare_query(Node *node, void *context)
 
 /* The parser has locked the view for both clauses, so other queries need not be searched. */
 static Oid
-find_locked_view(void)
+find_locked_view(const Query *query)
 {
 	Oid			view;
 	LOCKTAG		tag;
 
-	if (release_installed() == RELEASE_NONE)
+	if (release_installed() == RELEASE_NONE ||
+		(query->onConflict == NULL && !query_has_subqueries(query)))
 		return InvalidOid;
 	view = get_relname_relid(VIEW_NAME, get_namespace_oid(STORE_SCHEMA, true));
 	SET_LOCKTAG_RELATION(tag, MyDatabaseId, view);
@@ -139,7 +140,7 @@ find_locked_view(void)
 static PlannedStmt *
 plan_with_view(Query *parse, const char *text, int options, ParamListInfo params)
 {
-	Oid			view = find_locked_view();
+	Oid			view = find_locked_view(parse);
 
 	if (OidIsValid(view))
 		(void) prepare_query((Node *) parse, &view);

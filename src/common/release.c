@@ -31,7 +31,9 @@
 #include "utils/rel.h"
 #include "utils/syscache.h"
 
-static uint64 invalidations = 0;	/* 0: the callback is not registered yet */
+static uint64 invalidations = 0;	/* 0: the callbacks are not registered yet */
+static Release cached_release;
+static Oid	cached_schema;
 
 char *
 release_installed_name(void)
@@ -145,15 +147,15 @@ count_invalidation(Datum arg, int cache, uint32 hash)
 	invalidations++;
 }
 
-Release
-release_installed(void)
+static void
+refresh_cache(void)
 {
-	static Release release;
 	static uint64 cached_at = 0;
 
 	if (invalidations == 0)
 	{
 		CacheRegisterSyscacheCallback(PROCOID, count_invalidation, (Datum) 0);
+		CacheRegisterSyscacheCallback(NAMESPACEOID, count_invalidation, (Datum) 0);
 		invalidations = 1;
 	}
 	if (cached_at != invalidations || creating_extension)
@@ -161,17 +163,24 @@ release_installed(void)
 		/* Reading the catalog can itself process invalidations. */
 		uint64		before = invalidations;
 
-		release = identify_release();
+		cached_release = identify_release();
+		cached_schema = get_namespace_oid(STORE_SCHEMA, true);
 		cached_at = creating_extension ? 0 : before;
 	}
-	return release;
+}
+
+Release
+release_installed(void)
+{
+	refresh_cache();
+	return cached_release;
 }
 
 bool
 release_owns_schema(Oid schema)
 {
-	return OidIsValid(schema) && schema == get_namespace_oid(STORE_SCHEMA, true) &&
-		release_installed() != RELEASE_NONE;
+	refresh_cache();
+	return OidIsValid(schema) && schema == cached_schema && cached_release != RELEASE_NONE;
 }
 
 bool

@@ -20,6 +20,7 @@
 #include "catalog/namespace.h"
 #include "catalog/pg_am.h"
 #include "common/compat.h"
+#include "common/release.h"
 #include "executor/executor.h"
 #include "ipc/check_status.h"
 #include "ipc/damage.h"
@@ -301,7 +302,8 @@ checked_scan_prefer(void)
 static bool
 is_checked(Relation index)
 {
-	Relation	table = index != NULL ? RelationIdGetRelation(index->rd_index->indrelid) : NULL;
+	Relation	table = index != NULL && release_owns_schema(RelationGetNamespace(index)) ?
+		RelationIdGetRelation(index->rd_index->indrelid) : NULL;
 	bool		result = table != NULL && shape_is_installed(table) &&
 		(index->rd_rel->relam == BTREE_AM_OID ||
 		 shape_has_index(RelationGetRelationName(table), RelationGetRelationName(index)));
@@ -396,7 +398,7 @@ on_executor_start(QueryDesc *query, int flags)
 static void
 on_relation_info(PlannerInfo *root, Oid oid, bool is_parent, RelOptInfo *rel)
 {
-	if (rel->indexlist != NIL)
+	if (rel->indexlist != NIL && release_installed() != RELEASE_NONE)
 	{
 		Relation	table = RelationIdGetRelation(oid);
 

@@ -205,8 +205,8 @@ shape_tables(void)
 bool
 shape_is_installed(Relation table)
 {
-	return find_shape(RelationGetRelationName(table)) != NULL &&
-		release_owns_schema(RelationGetNamespace(table)) && settings_in_store_database();
+	return release_owns_schema(RelationGetNamespace(table)) &&
+		find_shape(RelationGetRelationName(table)) != NULL && settings_in_store_database();
 }
 
 bool
