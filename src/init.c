@@ -12,6 +12,7 @@
 #include "common/store.h"
 
 #include "cluster/damage_log.h"
+#include "common/hook_bypass.h"
 #include "ipc/answer_data.h"
 #include "ipc/applied_digests.h"
 #include "ipc/check_status.h"
@@ -125,9 +126,10 @@ _PG_init(void)
 
 	pending_writes_init();
 	settings_define();
+	pass_by_init();
+	hook_bypass_begin();
 	extension_hooks_init();
 	guard_init();
-	pass_by_init();
 	states_policy_init();
 	row_security_gaps_init();
 	listen_hook_init();
@@ -147,6 +149,7 @@ _PG_init(void)
 	listen_filter_init();
 	damage_init();
 	checked_scan_init();
+	hook_bypass_end();
 	launcher_register();
 
 	prev_shmem_request_hook = shmem_request_hook;

@@ -20,7 +20,6 @@
 #include "catalog/pg_proc.h"
 #include "catalog/pg_type.h"
 #include "common/compat.h"
-#include "common/release.h"
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
 #include "nodes/nodeFuncs.h"
@@ -128,8 +127,7 @@ find_locked_view(const Query *query)
 	Oid			view;
 	LOCKTAG		tag;
 
-	if (release_installed() == RELEASE_NONE ||
-		(query->onConflict == NULL && !query_has_subqueries(query)))
+	if (query->onConflict == NULL && !query_has_subqueries(query))
 		return InvalidOid;
 	view = get_relname_relid(VIEW_NAME, get_namespace_oid(STORE_SCHEMA, true));
 	SET_LOCKTAG_RELATION(tag, MyDatabaseId, view);
