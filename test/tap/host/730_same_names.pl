@@ -62,4 +62,13 @@ try_application('shop');
 is((StoreCluster::sqlstate($node, 'SELECT FROM store.resources FOR UPDATE'))[0],
 	'42809', "the extension's own rows cannot be locked");
 
+# Queries skip the store's hooks in "shop", but not those of a library that was loaded before it.
+$node->append_conf('postgresql.conf', $_)
+  for q{shared_preload_libraries = 'pg_stat_statements,store'},
+  'pg_stat_statements.track_planning = on';
+$node->restart;
+$node->safe_psql('shop', 'CREATE EXTENSION pg_stat_statements; SELECT pi()');
+answers('shop', q{SELECT plans, calls FROM pg_stat_statements WHERE query = 'SELECT pi()'},
+	'1|1', "another library's hooks run");
+
 done_testing();
