@@ -13,7 +13,7 @@ from storectl.bundle import PEER_ROLE
 from storectl.cluster.enrollment import ROLES
 from storectl.errors import CommandError
 from storectl.host.server import Server, execute
-from storectl.host.settings_files import SettingsFiles
+from storectl.host.settings_files import SettingsFiles, is_on
 from storectl.output import warn
 
 CHECK = """
@@ -143,8 +143,7 @@ def obstacles(
         hint = "Nothing was changed. Rename yours with ALTER ROLE."
         errors.append(CommandError(f"init needs the role name {', '.join(roles)}", hint))
     allows = (SettingsFiles(server.directory).values() | given).get("store.allow_publication", "")
-    is_allowed = allows.lower() in ("on", "true")
-    refused = ("schema_taken",) if is_allowed else ("schema_taken", "all_tables_published")
+    refused = ("schema_taken",) if is_on(allows) else ("schema_taken", "all_tables_published")
     for finding in findings:
         if finding.code == "owner_dump":
             warn(f"{finding.message}.\n{finding.hint}")

@@ -64,6 +64,10 @@ def format_settings(settings: dict[str, str]) -> bytes:
     return os.fsencode("".join(lines))
 
 
+def is_on(value: str) -> bool:
+    return value.lower() in ("on", "true", "yes", "1")
+
+
 def list_items(items: str) -> list[str]:
     return [item for part in items.split(",") if (item := part.strip())]
 

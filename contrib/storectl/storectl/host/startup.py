@@ -10,7 +10,7 @@ from cryptography import x509
 
 from storectl.errors import CommandError
 from storectl.host.server import Server
-from storectl.host.settings_files import list_items
+from storectl.host.settings_files import is_on, list_items
 from storectl.pki import pem
 
 UNCHANGED = "Nothing was changed."
@@ -23,10 +23,6 @@ LIBRARY_PATH = """
     SELECT replace(current_setting('dynamic_library_path'), '$libdir', setting) AS path, setting
     FROM pg_config WHERE name = 'PKGLIBDIR'
 """
-
-
-def is_on(value: str) -> bool:
-    return value.lower() in ("on", "true", "yes", "1")
 
 
 def missing_libraries(server: Server, libraries: str) -> Iterator[str]:
