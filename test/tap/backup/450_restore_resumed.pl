@@ -55,12 +55,14 @@ sub contents
 
 sub voters { return sql($one, q{SELECT count(*) FROM store.members WHERE role = 'voter'}) }
 
+# Drop all first: a new cluster yields to a remaining member of the old one that claims its address.
 sub recreate
 {
-	my ($node) = @_;
+	my (@servers) = @_;
 
-	return sql($node, q{SET client_min_messages = error; DROP EXTENSION store CASCADE;
-		CREATE EXTENSION store; SELECT store.restore_as_new_cluster()});
+	sql($_, 'SET client_min_messages = error; DROP EXTENSION store CASCADE') for @servers;
+	sql($_, 'CREATE EXTENSION store; SELECT store.restore_as_new_cluster()') for @servers;
+	return;
 }
 
 my $source = StoreCluster->server('source', steady => 1, conf => 'fsync = off');
@@ -102,7 +104,7 @@ refuses(sub { contents($one) },
 	restore($two), 1, qr/restored already.*were kept/s, 'a repetition after later writes');
 
 # The finished plan says nothing about a new store on the same servers.
-recreate($_) for @nodes;
+recreate(@nodes);
 $cluster->join_node($_, $one) for $two, $three;
 killed_after('restore_snapshot.*false', $one);
 recreate($three);
@@ -135,7 +137,7 @@ refuses(sub { files($certs) }, \@certified, 1, qr/was replaced by $successor/,
 	'a repetition on a cluster that was recovered since');
 
 # A write that arrives between the attempts stops the restore, but costs no member.
-recreate($_) for @nodes;
+recreate(@nodes);
 $cluster->join_node($_, $one) for $two, $three;
 killed_after('remove_member', $one);
 put($one, 'early', 1);
@@ -143,7 +145,7 @@ refuses(sub { contents($one) }, restore($one), 1, qr/has data/, 'a cluster that 
 is(voters(), 3, 'the removed member is back');
 
 # The operator gives up a lost member, and then the restore.
-recreate($_) for @nodes;
+recreate(@nodes);
 $cluster->join_node($_, $one) for $two, $three;
 killed_after('remove_member.*node3', $one);
 $three->stop;
