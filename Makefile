@@ -28,7 +28,7 @@ PG_CPPFLAGS = -I$(srcdir)/src -I$(libpq_includedir) \
 	-DPGDLLEXPORT='__attribute__((visibility("default")))' -DSTORE_RELEASE='"$(RELEASE)"'
 PG_CFLAGS = -Wall -Wextra -Wno-unused-parameter -Wno-sign-compare \
 	-Wno-missing-field-initializers $(WERROR) -fvisibility=hidden -MMD -MP
-SHLIB_LINK = $(libpq) -lcrypto
+SHLIB_LINK = $(libpq) -lssl -lcrypto
 
 # PostgreSQL's flags and headers are made for the compiler it was built with.
 ifneq (,$(findstring clang,$(CC)))

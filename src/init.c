@@ -22,6 +22,7 @@
 #include "fmgr.h"
 #include "admin/hooks.h"
 #include "storage/checked_scan.h"
+#include "storage/grant_policy.h"
 #include "transport/socket_passing.h"
 #include "ipc/lease_clock.h"
 #include "ipc/lease_sightings.h"
@@ -29,6 +30,7 @@
 #include "api/hooks.h"
 #include "ipc/listeners.h"
 #include "ipc/local_commits.h"
+#include "ipc/logins.h"
 #include "ipc/member_sessions.h"
 #include "miscadmin.h"
 #include "storage/tid_cache.h"
@@ -66,7 +68,7 @@ static const SharedMemory *const memory[] = {
 	&reserved_connections_memory, &resolver_memory, &tid_cache_memory, &range_counts_memory,
 	&lease_clock_memory, &lease_sightings_memory, &token_secret_memory, &endpoint_memory,
 	&recent_changes_memory, &callers_memory, &check_status_memory, &damage_log_memory,
-	&local_commits_memory
+	&local_commits_memory, &logins_memory, &access_requests_memory
 };
 
 static Size
@@ -130,6 +132,7 @@ _PG_init(void)
 	hook_bypass_begin();
 	extension_hooks_init();
 	guard_init();
+	grant_policy_init();
 	states_policy_init();
 	row_security_gaps_init();
 	listen_hook_init();
@@ -139,6 +142,7 @@ _PG_init(void)
 	socket_passing_init();
 	reserved_connections_init();
 	member_sessions_init();
+	login_guard_init();
 	end_session_init();
 	repeated_call_init();
 	filtered_write_init();

@@ -1,4 +1,5 @@
--- Copying roles and grants, which PostgreSQL keeps per server, to another member.
+-- Copying the roles and grants that are not replicated to another member.  The access worker has
+-- the credentials and the groups of the others, but a custom policy can name those too.
 
 CREATE OR REPLACE VIEW store_internal.granted_privileges AS
 	SELECT grantee, privilege_type, is_grantable,
@@ -22,11 +23,13 @@ CREATE OR REPLACE VIEW store_internal.granted_roles WITH (security_barrier) AS
 			WHERE relnamespace = (SELECT oid FROM pg_namespace WHERE nspname = 'store')
 		UNION SELECT member FROM pg_auth_members JOIN granted ON roleid = granted.oid)
 	SELECT oid, rolname,
-		CASE WHEN starts_with(rolpassword, 'SCRAM-')
+		CASE WHEN mark IS NOT NULL THEN NULL
+			WHEN starts_with(rolpassword, 'SCRAM-')
 			OR (SELECT rolsuper FROM pg_authid WHERE rolname = current_user)
-			THEN rolpassword END AS verifier
-	FROM pg_authid JOIN granted USING (oid)
-	WHERE NOT rolsuper AND EXISTS (SELECT FROM store.raft_peer);
+			THEN rolpassword END AS verifier, mark
+	FROM pg_authid JOIN granted USING (oid) LEFT JOIN store_internal.marked_roles USING (oid)
+	WHERE (mark IS NULL OR mark ~ '^[0-9a-f]+$') AND NOT rolsuper
+		AND EXISTS (SELECT FROM store.raft_peer);
 COMMENT ON VIEW store_internal.granted_roles IS
 	'roles with access to the store, except superusers, to be copied to another member';
 
@@ -50,6 +53,7 @@ SET quote_all_identifiers = off
 AS $$
 DECLARE
 	roles oid[] := ARRAY(SELECT oid FROM store_internal.granted_roles);
+	managed oid[] := ARRAY(SELECT oid FROM store_internal.granted_roles WHERE mark IS NOT NULL);
 BEGIN
 	IF NOT EXISTS (SELECT FROM store.raft_state) THEN
 		RAISE 'permission denied to export roles and grants'
@@ -66,7 +70,12 @@ BEGIN
 			CASE WHEN NOT rolbypassrls THEN 'NO' END, rolconnlimit, verifier,
 			' VALID UNTIL ' || quote_literal(rolvaliduntil))), NULL
 	FROM store_internal.granted_roles JOIN pg_roles AS r USING (oid)
-	WHERE r.rolname !~ '^pg_' ORDER BY 2;
+	WHERE r.rolname !~ '^pg_' AND oid <> ALL (managed) ORDER BY 2;
+
+	RETURN QUERY
+	SELECT 'role', rolname::text,
+		format('SELECT store_internal.reserve_role(%L, %L)', rolname, mark), NULL
+	FROM store_internal.granted_roles WHERE mark IS NOT NULL ORDER BY 2;
 
 	-- Memberships have the options INHERIT and SET since PostgreSQL 16.
 	RETURN QUERY
@@ -77,7 +86,9 @@ BEGIN
 				'SET ' || nullif(to_jsonb(m) ->> 'set_option', 'true')), ''), ''),
 		format('REVOKE %s FROM %I', roleid::regrole, r.rolname)
 	FROM pg_auth_members AS m JOIN pg_roles AS r ON r.oid = member
-	WHERE ARRAY[roleid, member] <@ roles ORDER BY 2, 3;
+	WHERE ARRAY[roleid, member] <@ roles AND NOT (member = ANY (managed)
+		AND roleid::regrole::text IN ('store_certificate_users', 'store_password_users'))
+	ORDER BY 2, 3;
 
 	-- A role chooses its own settings, so their text appears only in literals, and a value that
 	-- the other member refuses causes only a warning.  ALTER ROLE would quote a list as one item.
@@ -113,7 +124,7 @@ BEGIN
 					coalesce(replace(item[1], '""', '"'), lower(item[2] COLLATE "C"))), ', ')
 				FROM regexp_matches(value, '"((?:[^"]|"")*)"|([^\s,"][^\s,]*)', 'g') AS item
 				WHERE setting = 'temp_tablespaces'), quote_literal(value)) AS literals
-	WHERE setrole = ANY (roles)
+	WHERE setrole = ANY (roles) AND setting <> 'store.cluster_role'
 		AND setdatabase IN (0, (SELECT oid FROM pg_database WHERE datname = current_database()))
 	ORDER BY 2, setdatabase, ordinality;
 

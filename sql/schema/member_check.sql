@@ -66,6 +66,7 @@ CREATE OR REPLACE VIEW store.member_config (kind, name, value) AS
 			('role', to_char(rolvaliduntil AT TIME ZONE 'UTC', '"VALID UNTIL" YYYY-MM-DD'),
 				isfinite(rolvaliduntil))) AS item (kind, value, applies)
 	WHERE applies AND NOT rolsuper AND role NOT IN (TABLE newer_role)
+		AND role NOT IN (SELECT oid FROM store_internal.marked_roles WHERE mark = 'group')
 	UNION
 	SELECT 'policy', format('%s on store.%s', polname, relname) COLLATE "default",
 		coalesce(pg_get_expr(polqual, polrelid), '') COLLATE "default"
@@ -90,10 +91,6 @@ AS 'MODULE_PATHNAME', 'store_ask_members';
 COMMENT ON FUNCTION store_internal.ask_members IS
 	'store.member_config of every other member, or why it could not be fetched';
 
--- A client grant is required if a majority has it, and on a new member also if an older
--- member has it.  Lacking one is CRITICAL only if a ready member has all that are required:
--- clients must have somewhere better to go.
---
 -- The last three columns become a row of store.problems; see src/common/problem_codes.h.
 CREATE OR REPLACE FUNCTION store_internal.compare_members(members jsonb)
 RETURNS TABLE (status text, member text, kind text, message text,
@@ -104,32 +101,27 @@ SET jit = off
 BEGIN ATOMIC
 	WITH node AS (
 		SELECT * FROM jsonb_to_recordset(members) AS (id bigint, member text, self boolean,
-			new boolean, ready boolean, config jsonb, error text, findings jsonb)
+			config jsonb, error text, findings jsonb)
 	), item AS (
 		SELECT id, member, c.* FROM node, store.member_config AS c WHERE self
 		UNION ALL
 		SELECT id, member, c.*
 		FROM node, jsonb_to_recordset(config) AS c (kind text, name text, value text)
 	), held AS (
-		SELECT kind, name, value, array_agg(id) AS holders, min(member) AS holder,
-			kind IN ('grant', 'key grant') AND (2 * count(*) > jsonb_array_length(members)
-				OR min(id) < (SELECT max(id) FROM node WHERE new)) AS required
+		SELECT kind, name, value, array_agg(id) AS holders, min(member) AS holder
 		FROM item GROUP BY kind, name, value
 	), lack AS (
-		SELECT id, member, self, held.* FROM node JOIN held ON id <> ALL (holders)
+		SELECT member, held.* FROM node JOIN held ON id <> ALL (holders)
 		WHERE self OR config IS NOT NULL
 	)
-	SELECT CASE WHEN self AND bool_or(required) AND EXISTS (SELECT FROM node
-				WHERE ready AND id NOT IN (SELECT id FROM lack WHERE required))
-			THEN 'CRITICAL' ELSE 'WARNING' END,
-		member, kind,
+	SELECT 'WARNING', member, kind,
 		format('role "%s" lacks %s on member "%s", unlike on member "%s"', name,
 			-- A member lists LOGIN only for a role that has access there.
 			coalesce(string_agg(value, ', ' ORDER BY value COLLATE "C")
 				FILTER (WHERE value <> 'LOGIN'), 'LOGIN'), member, holder),
 		'grants_differ', ARRAY[member, holder], name
 	FROM lack WHERE kind IN ('role', 'grant', 'key grant')
-	GROUP BY member, self, kind, name, holder
+	GROUP BY member, kind, name, holder
 	UNION ALL
 	SELECT 'WARNING', NULL, kind, format('%s %s differs between members: %s', kind, name,
 		string_agg(format('"%s" on "%s"', value, member), ', ' ORDER BY member)),

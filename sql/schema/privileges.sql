@@ -71,6 +71,10 @@ FROM (VALUES
 	('monitor', '0.4', 'SELECT ON', 'store.problems, store.integrity, store.damage_log'),
 	('monitor', '0.4', 'EXECUTE ON ROUTINE', 'store.member_state, store_internal.integrity_status,
 		store_internal.damage_cases'),
+	('monitor', '0.4', 'SELECT ON', 'store.roles, store.grants, store.revoked_certificates'),
+	('monitor', '0.4', 'EXECUTE ON ROUTINE', 'store.await_access, store.public_key,
+		store_internal.cluster_roles, store_internal.cluster_grants,
+		store_internal.revoked_certificates'),
 
 	('admin', '0.1', 'EXECUTE ON ROUTINE', 'store.admit, store.compact, store.leave,
 		store.remove_member, store.promote, store.transfer_leadership, store.stat_reset,

@@ -13,6 +13,7 @@
 extern void guard_init(void);	/* guard.c: keeps the shape of the tables */
 extern void release_guard_init(void);	/* release_guard.c: SQL objects of other releases */
 extern void dump_upgrade_guard_init(void);	/* dump_upgrade_guard.c: pg_upgradecluster */
+extern void login_guard_init(void); /* login_guard.c: the cluster's roles, revoked certificates */
 extern void pass_by_init(void); /* pass_by.c: lets drivers look for another node */
 extern void extension_hooks_init(void); /* extension_hooks.c: CREATE and DROP EXTENSION */
 

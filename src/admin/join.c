@@ -398,7 +398,7 @@ enter(const Admission *admission, const pg_uuid_t *token)
 	PG_TRY();
 	{
 		check_leader_is_reached(admission);
-		member_check_require();
+		member_check_forget();
 		join_adopt(request, admission->membership);
 	}
 	PG_CATCH();
@@ -406,10 +406,7 @@ enter(const Admission *admission, const pg_uuid_t *token)
 		ErrorData  *error = take_error(caller);
 
 		if (error->sqlerrcode != ERRCODE_STORE_UNKNOWN)
-		{
-			member_check_forget();
 			withdraw(admission);
-		}
 		ReThrowError(error);
 	}
 	PG_END_TRY();
@@ -445,12 +442,13 @@ void
 join_finish(void)
 {
 	NodeStatus *node = cluster_await_running();
+	List	   *findings;
 
 	cluster_await_own_vote(&node->cluster_id, node->node_id);
 	member_check_run();
-	status_read(node);
-	if (node->problems[PROBLEM_GRANTS][0] != '\0')
+	findings = status_copy_with_problems()->problems[PROBLEM_MEMBER_CHECK];
+	if (problem_list_include(findings, HEALTH_GRANTS_DIFFER))
 		ereport(WARNING,
-				(errmsg("this node has joined, but is not ready: %s", node->problems[PROBLEM_GRANTS]),
+				(errmsg("this node has joined, but its local grants differ from those of other members"),
 				 errhint("Create the roles and grants that store.check_members() lists.")));
 }

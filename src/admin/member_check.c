@@ -3,7 +3,7 @@
  * member_check.c
  *	  Find what will break next, for store.health().
  *
- * Roles, grants, settings and certificates belong to each server, and a fault in
+ * Local grants, settings and certificates belong to each server, and a fault in
  * them shows only at the next failover or reconnect.  The check opens a new
  * connection to every member, which tests the peer credentials, and fetches its
  * store.member_config.  store_internal.compare_members() has the rules.  The check also
@@ -23,7 +23,6 @@
 #include "api/api.h"
 #include "catalog/pg_extension.h"
 #include "catalog/pg_type.h"
-#include "cluster/marker.h"
 #include "commands/extension.h"
 #include "common/clock.h"
 #include "common/compat.h"
@@ -43,9 +42,6 @@ STORE_FUNCTION(store_ask_members);
 #define MIN_INTERVAL_MS		1000
 #define MAX_INTERVAL_MS		10000
 
-/* Grants change on one member after the other, so an established member may lag this long. */
-#define GRACE_MS			10000
-
 /* Servers are asked in turn, so one that is probably absent must not delay the others for long. */
 #define ABSENT_TIMEOUT_MS	1000
 
@@ -53,32 +49,22 @@ STORE_FUNCTION(store_ask_members);
 #define SEED_NAME			"_seed"
 
 #define PEER_QUERY \
-	"SELECT ready, (SELECT jsonb_agg(c) FROM store.member_config AS c), cluster_id, unjoined" \
+	"SELECT (SELECT jsonb_agg(c) FROM store.member_config AS c), cluster_id, unjoined" \
 	" FROM store_internal.raft_probe()"
 
-/* The columns of both queries.  The SQL objects before 0.4 have only the first three. */
+/* The columns of both queries.  The SQL objects before 0.4 have only the first. */
 enum
 {
-	FINDING_STATUS = 1,
-	FINDING_KIND,
-	FINDING_MESSAGE,
+	FINDING_MESSAGE = 1,
 	FINDING_CODE,
 	FINDING_MEMBERS,
 	FINDING_OBJECT
 };
 
 #define FINDINGS_QUERY \
-	"SELECT status, kind, message, code, concerned, object FROM store_internal.compare_members($1)"
+	"SELECT message, code, concerned, object FROM store_internal.compare_members($1)"
 #define OLD_FINDINGS_QUERY \
-	"SELECT status, kind, message FROM store_internal.compare_members($1)"
-
-typedef struct Findings
-{
-	List	   *all;			/* of Problem */
-	List	   *grants;			/* of those, why this member is not ready */
-	List	   *key_grants;		/* of those, why it is not ready for etcd clients */
-	bool		is_partial;		/* a member could not be compared */
-} Findings;
+	"SELECT message FROM store_internal.compare_members($1)"
 
 /* Run PEER_QUERY.  On any failure, return NULL and set *error. */
 static PeerRows *
@@ -110,13 +96,13 @@ add_finding(StringInfo findings, const char *member, const char *kind, ProblemCo
 static bool
 check_cluster(StringInfo findings, const NodeStatus *node, const char *name, const PeerRows *rows)
 {
-	if (peer_text(rows, 3)[0] == 't')
+	if (peer_text(rows, 2)[0] == 't')
 		add_finding(findings, name, "missing voter", HEALTH_MEMBER_UNJOINED, NULL,
 					psprintf("the server of \"%s\" has not joined the cluster", name));
-	else if (strcmp(peer_text(rows, 2), cluster_id_text(&node->cluster_id)) != 0)
-		add_finding(findings, name, "second cluster", HEALTH_SECOND_CLUSTER, peer_text(rows, 2),
+	else if (strcmp(peer_text(rows, 1), cluster_id_text(&node->cluster_id)) != 0)
+		add_finding(findings, name, "second cluster", HEALTH_SECOND_CLUSTER, peer_text(rows, 1),
 					psprintf("the server of \"%s\" belongs to another cluster, %s",
-							 name, peer_text(rows, 2)));
+							 name, peer_text(rows, 1)));
 	else
 		return false;
 	return true;
@@ -153,7 +139,7 @@ check_declared(StringInfo findings, NodeStatus *node)
 		add_finding(findings, name, "missing voter", HEALTH_MEMBER_MISSING, NULL,
 					psprintf("\"%s\" is in store.initial_cluster, but is not a member", name));
 		rows = ask(initial_cluster_conninfo(&declared.members[i]), false, &error);
-		if (error == NULL && peer_text(rows, 3)[0] != 't')
+		if (error == NULL && peer_text(rows, 2)[0] != 't')
 			(void) check_cluster(findings, node, name, rows);
 	}
 }
@@ -166,12 +152,11 @@ append_peer(StringInfo json, StringInfo findings, const NodeStatus *node, const 
 	ErrorData  *error = NULL;
 	PeerRows   *rows = ask(member->conninfo, is_expected, &error);
 
-	/* The grants of another cluster must not make this member unready. */
+	/* The grants of another cluster must not be compared. */
 	if (error == NULL && check_cluster(findings, node, member->name, rows))
 		return;
 	if (error == NULL)
-		appendStringInfo(json, ", \"ready\": \"%c\", \"config\": %s",
-						 peer_text(rows, 0)[0], peer_text(rows, 1));
+		appendStringInfo(json, ", \"config\": %s", peer_text(rows, 0));
 	else if (error->sqlerrcode != ERRCODE_UNDEFINED_TABLE)	/* not upgraded yet */
 	{
 		appendStringInfoString(json, ", \"error\": ");
@@ -189,8 +174,8 @@ ask_members(void)
 
 	initStringInfo(&json);
 	initStringInfo(&findings);
-	appendStringInfo(&json, "[{\"id\": " UINT64_FORMAT ", \"self\": true, \"new\": %s, \"member\": ",
-					 node->node_id, marker_is_set(MARKER_NEW_MEMBER) ? "true" : "false");
+	appendStringInfo(&json, "[{\"id\": " UINT64_FORMAT ", \"self\": true, \"member\": ",
+					 node->node_id);
 	escape_json(&json, node->name);
 	for (uint32 i = 0; i < node->n_members && !node->detached && !node->removed; i++)
 	{
@@ -215,31 +200,10 @@ store_ask_members(PG_FUNCTION_ARGS)
 	return ask_members();
 }
 
-static void
-publish(const List *key_grants, const List *grants, const List *all)
-{
-	status_publish_problems(PROBLEM_KEY_GRANTS, key_grants);
-	status_publish_problems(PROBLEM_GRANTS, grants);
-	status_publish_problems(PROBLEM_MEMBER_CHECK, all);
-}
-
-void
-member_check_require(void)
-{
-	List	   *reason = list_make1(problem_make(HEALTH_GRANTS_UNCHECKED,
-												 "the grants of this new member have not been checked yet"));
-
-	if (release_installed() < RELEASE_0_2)
-		return;
-	marker_set(MARKER_NEW_MEMBER, true);
-	publish(reason, reason, reason);
-}
-
 void
 member_check_forget(void)
 {
-	marker_set(MARKER_NEW_MEMBER, false);
-	publish(NIL, NIL, NIL);
+	status_clear_problem(PROBLEM_MEMBER_CHECK);
 }
 
 /* Return for how long a condition has held in consecutive runs. */
@@ -287,51 +251,20 @@ read_finding(HeapTuple row)
 	return problem;
 }
 
-static Findings
-read_findings(void)
-{
-	Findings	findings = {0};
-
-	for (uint64 i = 0; i < SPI_processed; i++)
-	{
-		HeapTuple	row = SPI_tuptable->vals[i];
-		Problem    *problem = read_finding(row);
-		const char *kind = finding_text(row, FINDING_KIND);
-
-		problem_list_add(&findings.all, problem);
-		findings.is_partial |= strcmp(kind, "connection") == 0;
-		if (strcmp(finding_text(row, FINDING_STATUS), "CRITICAL") != 0)
-			continue;
-		problem_list_add(&findings.grants, problem);
-		if (strcmp(kind, "key grant") == 0)
-			problem_list_add(&findings.key_grants, problem);
-	}
-	return findings;
-}
-
 /* Publish the result of FINDINGS_QUERY.  Returns the time until the next run. */
 static uint64
 publish_findings(void)
 {
-	Findings	found = read_findings();
-	bool		lacks_grants = found.grants != NIL;
-	uint64		lacking_ms = duration_ms(&progress->lacks_grants_since_ms, lacks_grants);
-	uint64		findings_ms = duration_ms(&progress->findings_since_ms, found.all != NIL);
+	List	   *found = NIL;
+	uint64		findings_ms;
 
-	if (lacking_ms >= GRACE_MS || marker_is_set(MARKER_NEW_MEMBER))
-	{
-		foreach_ptr(Problem, problem, found.grants)
-			problem->code = HEALTH_GRANTS_MISSING;
-		publish(found.key_grants, found.grants, found.all);
-	}
-	else
-		publish(NIL, NIL, found.all);
-	if (!lacks_grants && !found.is_partial)
-		marker_set(MARKER_NEW_MEMBER, false);
-
-	if (found.all == NIL)
+	for (uint64 i = 0; i < SPI_processed; i++)
+		problem_list_add(&found, read_finding(SPI_tuptable->vals[i]));
+	status_publish_problems(PROBLEM_MEMBER_CHECK, found);
+	findings_ms = duration_ms(&progress->findings_since_ms, found != NIL);
+	if (found == NIL)
 		return HEALTHY_INTERVAL_MS;
-	return Min(MIN_INTERVAL_MS + (lacks_grants ? lacking_ms : findings_ms) / 2, MAX_INTERVAL_MS);
+	return Min(MIN_INTERVAL_MS + findings_ms / 2, MAX_INTERVAL_MS);
 }
 
 void
@@ -350,7 +283,7 @@ member_check_run(void)
 		return;
 	members = ask_members();
 
-	/* Findings from before a join must not undo member_check_require(). */
+	/* Findings from before a join concern another cluster. */
 	if (!bootstrap_lock(false))
 		return;
 

@@ -12,10 +12,7 @@
 
 #include "common/store.h"
 
-/* This node is about to join: it is not ready until its grants have been compared. */
-extern void member_check_require(void);
-
-/* Drop that requirement and all findings. */
+/* Drop all findings. */
 extern void member_check_forget(void);
 
 /* Run the check, publish the findings and schedule the next run.  Needs a transaction. */

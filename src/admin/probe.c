@@ -102,8 +102,7 @@ store_raft_probe(PG_FUNCTION_ARGS)
 	row_put(&row, UUIDPGetDatum(&node->cluster_id), false);
 	row_put_bool(&row, node->unjoined);
 	row_put_text(&row, leader ? leader->member.conninfo : NULL);
-	row_put_bool(&row, !node->detached && !node->removed &&
-				 node->problems[PROBLEM_GRANTS][0] == '\0');
+	row_put_bool(&row, !node->detached && !node->removed);
 	return row_return(fcinfo, &row);
 }
 

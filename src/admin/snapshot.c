@@ -17,6 +17,7 @@
 #include "etcd_api/auth.h"
 #include "funcapi.h"
 #include "miscadmin.h"
+#include "storage/access_cache.h"
 #include "storage/auth_store.h"
 #include "storage/backup_file.h"
 #include "storage/cluster_data.h"
@@ -32,25 +33,38 @@ STORE_FUNCTION(store_etcd_snapshot);
 #define PB_SNAPSHOT_BLOB	3
 #define PB_SNAPSHOT_VERSION	4
 
-static bool
-note_record(void *found, Bytes name, Bytes value)
-{
-	*(bool *) found = true;
-	return false;
-}
-
 /* Unlike quotas, etcd users and roles are hidden from a reader of all keys. */
 static bool
-has_etcd_accounts(Snapshot snapshot)
+may_list_etcd_accounts(const EtcdClient *client, Snapshot snapshot, int secrets)
 {
-	bool		found = false;
-
-	cluster_data_scan(snapshot, AUTH_USER_SECTION, note_record, &found);
-	cluster_data_scan(snapshot, AUTH_ROLE_SECTION, note_record, &found);
-	return found;
+	return (secrets & SECRETS_OF_ETCD_USERS) || authorize_monitor(client, NULL) == NULL ||
+		access_count(snapshot, AUTH_USER_SECTION) + access_count(snapshot, AUTH_ROLE_SECTION) == 0;
 }
 
-/* Tell whether a client may read everything that is in the file. */
+/* Return the BackupSecrets that a client may read. */
+static int
+readable_secrets(const EtcdClient *client)
+{
+	if (!client->is_user &&
+		(superuser_arg(client->role) || access_includes(client->role, GRANT_BACKUP)))
+		return SECRETS_OF_ETCD_USERS | SECRETS_OF_ROLES;
+	return authorize_admin(client, NULL) == NULL ? SECRETS_OF_ETCD_USERS : 0;
+}
+
+static bool
+omits_passwords(Snapshot snapshot, int secrets)
+{
+	List	   *roles = (secrets & SECRETS_OF_ROLES) ? NIL : access_list_roles(snapshot);
+
+	foreach_ptr(const RoleRecord, role, roles)
+	{
+		if (role->verifier != NULL)
+			return true;
+	}
+	return !(secrets & SECRETS_OF_ETCD_USERS) && access_count(snapshot, AUTH_USER_SECTION) > 0;
+}
+
+/* Tell whether a client may read everything else that is in the file. */
 static bool
 may_read_all(const EtcdClient *client, Snapshot snapshot)
 {
@@ -70,9 +84,8 @@ may_read_all(const EtcdClient *client, Snapshot snapshot)
 		allowed = true;
 	else
 	{
-		/* Lease ids and password verifiers are confidential, too. */
-		allowed = (!has_etcd_accounts(snapshot) || authorize_admin(client, NULL) == NULL) &&
-			authorize_read_all(client, NULL) == NULL;
+		/* Lease ids are confidential, too. */
+		allowed = authorize_read_all(client, NULL) == NULL;
 
 		/* Policies are evaluated as the client's role. */
 		SetUserIdAndSecContext(client->role, scope.context | SECURITY_LOCAL_USERID_CHANGE |
@@ -109,13 +122,15 @@ begin_stream(FunctionCallInfo fcinfo, const EtcdClient *client, bool with_histor
 {
 	FuncCallContext *stream = SRF_FIRSTCALL_INIT();
 	const EtcdError *error = client->error;
+	int			secrets = error == NULL ? readable_secrets(client) : 0;
 	Snapshot	snapshot;
 
 	/* Segments that are locked before the snapshot is taken keep all events above its floor. */
 	if (with_history)
 		(void) history_hold(0);
 	snapshot = RegisterSnapshot(GetLatestSnapshot());
-	if (error == NULL && !may_read_all(client, snapshot))
+	if (error == NULL &&
+		!(may_read_all(client, snapshot) && may_list_etcd_accounts(client, snapshot, secrets)))
 		error = &ETCD_DENIED;
 	if (error == NULL && with_history && !may_read_history(snapshot))
 		error = &ETCD_DENIED;
@@ -123,10 +138,16 @@ begin_stream(FunctionCallInfo fcinfo, const EtcdClient *client, bool with_histor
 	{
 		MemoryContext caller = MemoryContextSwitchTo(stream->multi_call_memory_ctx);
 
-		stream->user_fctx = backup_writer_open(snapshot, with_history);
+		stream->user_fctx = backup_writer_open(snapshot, with_history, secrets);
 		MemoryContextSwitchTo(caller);
 		RegisterExprContextCallback(castNode(ReturnSetInfo, fcinfo->resultinfo)->econtext,
 									end_stream, PointerGetDatum(stream->user_fctx));
+		if (omits_passwords(snapshot, secrets))
+			ereport(WARNING,
+					(errmsg("the snapshot omits the passwords that \"%s\" may not read",
+							client->name),
+					 errdetail("After a restore, they must be set again."),
+					 errhint("Save it as a role with the backup grant.")));
 	}
 	UnregisterSnapshot(snapshot);
 	return error;
@@ -158,7 +179,7 @@ return_chunk(FunctionCallInfo fcinfo, bool with_history)
 
 	if (SRF_IS_FIRSTCALL())
 	{
-		EtcdClient	client = {.role = GetUserId()};
+		EtcdClient	client = {.role = GetUserId(), .name = GetUserNameFromId(GetUserId(), false)};
 		AppliedPosition position;
 
 		/* Wait as store.read_consistency requires. */
@@ -168,9 +189,9 @@ return_chunk(FunctionCallInfo fcinfo, bool with_history)
 					(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
 					 errmsg("permission denied to save a snapshot"),
 					 with_history ?
-					 errdetail("The role must be able to read all resources and keys and their history, and to manage etcd users if there are any.") :
-					 errdetail("The role must be able to read all resources and keys, and to manage etcd users if there are any."),
-					 errhint("Use store.grant_read(), also with kind => 'Secret', and store.grant_keys().")));
+					 errdetail("The role must be able to read all resources and keys and their history, and to monitor the cluster if there are etcd users.") :
+					 errdetail("The role must be able to read all resources and keys, and to monitor the cluster if there are etcd users."),
+					 errhint("Give it the backup grant, with store.grant_access() or \"storectl grant\".")));
 	}
 	stream = SRF_PERCALL_SETUP();
 	if (!next_chunk(fcinfo, stream->user_fctx, &chunk))

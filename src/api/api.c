@@ -27,6 +27,7 @@
 #include "ipc/request.h"
 #include "common/stats.h"
 #include "ipc/node_status.h"
+#include "storage/access_cache.h"
 #include "storage/checked_scan.h"
 #include "storage/history_jump.h"
 #include "storage/latch.h"
@@ -35,6 +36,7 @@
 #include "storage/row_policy.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
+#include "utils/inval.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
@@ -293,6 +295,10 @@ api_barrier(void)
 				 errdetail("The cluster is at index " UINT64_FORMAT ", this node has applied up to " UINT64_FORMAT ".",
 						   index, pg_atomic_read_u64(&progress->applied_index)),
 				 errhint("Try again, read from another node, or set store.read_consistency to local.")));
+
+	/* What was applied may include a revocation. */
+	AcceptInvalidationMessages();
+	access_check_session();
 	return index;
 }
 

@@ -27,11 +27,15 @@
 #include "resource/json_patch.h"
 #include "resource/resource.h"
 #include "storage/row_policy.h"
+#include "storage/access_store.h"
+#include "storage/key_request.h"
+#include "storage/write_checks.h"
 #include "ipc/request.h"
 #include "resource/rules.h"
 #include "resource/subresource.h"
 #include "ipc/node_status.h"
 #include "utils/builtins.h"
+#include "utils/inval.h"
 #include "utils/jsonb.h"
 #include "utils/uuid.h"
 
@@ -233,8 +237,8 @@ api_encode(Command *command, StringInfo buf)
 	command_encode(buf, command);
 }
 
-bool
-api_propose(Command *command, Answer *answer)
+static void
+propose(Command *command, Answer *answer)
 {
 	WriteRequest request;
 	StringInfoData encoded;
@@ -246,6 +250,44 @@ api_propose(Command *command, Answer *answer)
 	request.length = encoded.len;
 	request_call_writes(&request, 1);
 	*answer = request.answer;
+}
+
+/* Tell whether the state machine has refused a command for its access generation. */
+static bool
+needs_reauthorization(const Command *command, const Answer *answer)
+{
+	Bytes		message;
+
+	if (answer->kind == ANSWER_REFUSED)
+		return answer->sqlstate == ERRCODE_STORE_REAUTHORIZE;
+	if (command->op != COMMAND_KEYS || answer->kind != ANSWER_OUTCOME ||
+		answer->length < VARHDRSZ + KEY_ANSWER_MESSAGE)
+		return false;
+	message.data = answer->data + VARHDRSZ + KEY_ANSWER_MESSAGE;
+	message.length = answer->length - VARHDRSZ - KEY_ANSWER_MESSAGE;
+	return answer->data[VARHDRSZ + KEY_ANSWER_CODE] != ETCD_OK &&
+		bytes_compare(message, bytes_from_string(ETCD_AUTH_CHANGED.message)) == 0;
+}
+
+bool
+api_propose(Command *command, Answer *answer)
+{
+	api_check_serving();
+	command->access_generation = write_checks_confirm(policy_recheck_write);
+	if (api_version() < ACCESS_VERSION)
+		command->access_generation = 0;
+	propose(command, answer);
+
+	/* This member's state is now newer than the request, so further changes cannot starve it. */
+	if (needs_reauthorization(command, answer))
+	{
+		AcceptInvalidationMessages();
+		(void) write_checks_confirm(policy_recheck_write);
+		command->access_generation = 0;
+		propose(command, answer);
+	}
+	if (answer->kind == ANSWER_OUTCOME)
+		write_checks_forget();
 	return answer->kind != ANSWER_REFUSED ||
 		(answer->sqlstate != ERRCODE_T_R_SERIALIZATION_FAILURE &&
 		 answer->sqlstate != ERRCODE_UNIQUE_VIOLATION);

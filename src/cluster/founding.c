@@ -314,7 +314,7 @@ load_snapshot(RaftState *next)
 		if (!state_machine_is_empty())
 			elog(ERROR, "the node is no longer empty");
 		PopActiveSnapshot();
-		state_machine_clear();
+		state_machine_clear(true);
 		origin = backup_file_load(founding.snapshot, &founding.request);
 		next->base_index = Max(next->base_index, choose_base(origin.revision));
 		founding.kept = origin.history;

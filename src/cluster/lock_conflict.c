@@ -89,7 +89,8 @@ is_of_store(int pid)
 
 	for (int kind = 0; kind < N_WORKERS; kind++)
 	{
-		if (kind != WORKER_CHECK && pid == status_worker_pid((WorkerKind) kind))
+		if (kind != WORKER_CHECK && kind != WORKER_ACCESS &&
+			pid == status_worker_pid((WorkerKind) kind))
 			return true;
 	}
 	copy_sent(sent);

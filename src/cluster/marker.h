@@ -15,9 +15,6 @@
 /* This server has belonged to a cluster with other members. */
 #define MARKER_MEMBER	"store_member"
 
-/* Since it joined, this member has not been seen to have the grants of the older ones. */
-#define MARKER_NEW_MEMBER	"store_new_member"
-
 extern bool marker_is_set(const char *marker);
 
 /* Create or remove the file durably.  A failure is only a WARNING: consensus must continue. */

@@ -518,7 +518,7 @@ membership_change_adopt(const QueuedRecord *record)
 	marker_set(MARKER_MEMBER, true);
 	log_store_reset(&state);
 	incarnation_forget();			/* numbers of members mean others there */
-	state_machine_clear();
+	state_machine_clear(false);
 	epoch_begin_at_commit();
 	worker_commit();
 	status_set_stopped();

@@ -57,6 +57,8 @@ int			store_history_retention = 3600;
 int			store_history_size = 1048576;
 int			store_check_interval = 900;
 bool		store_auto_repair = true;
+bool		store_certificate_revocation = true;
+char	   *store_cluster_role = NULL;
 int			store_auto_repair_limit = 3;
 double		store_notify_queue_limit = 0.5;
 char	   *store_record_directory = NULL;
@@ -233,6 +235,8 @@ static const struct
 	{"store.peer_options", "Connection options added to every connection to another member.",
 	"Such as user, sslmode, sslcert and passfile.",
 	&store_peer_options, "", PGC_SIGHUP, GUC_SUPERUSER_ONLY, check_peer_options},
+	{"store.cluster_role", "Marks a role as one that the cluster manages.",
+	"Set for such roles by the access worker.", &store_cluster_role, "", PGC_SUSET, 0, NULL},
 	{"store.record_directory", "Directory in which the raft worker records consensus events.",
 	"Recordings can be replayed for debugging. An empty string disables recording.",
 	&store_record_directory, "", PGC_SIGHUP, GUC_SUPERUSER_ONLY, NULL},
@@ -298,6 +302,13 @@ settings_define(void)
 							 "Lets a damaged member rebuild itself from the other members.",
 							 NULL,
 							 &store_auto_repair,
+							 true,
+							 PGC_SIGHUP, 0,
+							 NULL, NULL, NULL);
+	DefineCustomBoolVariable("store.certificate_revocation",
+							 "Refuses the certificates that the cluster has revoked.",
+							 "Turn this off only to undo a revocation that keeps the members apart.",
+							 &store_certificate_revocation,
 							 true,
 							 PGC_SIGHUP, 0,
 							 NULL, NULL, NULL);

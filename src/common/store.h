@@ -68,6 +68,7 @@ error_may_be_damage(int sqlstate)
 #define ERRCODE_STORE_SHUT_OUT		MAKE_SQLSTATE('R','S','4','0','9')
 #define ERRCODE_STORE_NOT_FOUND		MAKE_SQLSTATE('R','S','4','0','4')
 #define ERRCODE_STORE_GONE			MAKE_SQLSTATE('R','S','4','1','0')
+#define ERRCODE_STORE_REAUTHORIZE	MAKE_SQLSTATE('R','S','4','0','1')	/* reaches no client */
 #define ERRCODE_STORE_UNKNOWN		MAKE_SQLSTATE('R','S','5','0','0')
 #define ERRCODE_STORE_UNAVAILABLE	MAKE_SQLSTATE('R','S','5','0','3')
 #define ERRCODE_STORE_TOO_NEW		MAKE_SQLSTATE('R','S','5','0','4')
@@ -114,6 +115,8 @@ extern int	store_history_retention;	/* in seconds; -1: no limit */
 extern int	store_history_size;
 extern int	store_check_interval;	/* in seconds; 0: only on suspicion */
 extern bool store_auto_repair;
+extern bool store_certificate_revocation;
+extern char *store_cluster_role;
 extern int	store_auto_repair_limit;	/* -1: none */
 extern double store_notify_queue_limit; /* part of the whole */
 extern char *store_record_directory;

@@ -106,8 +106,8 @@ hash_data(const void *data, size_t length)
 uint8_t
 hash_role(const char *role)
 {
-	/* of a token only the role, not until when it is good */
-	return hash_data(role, strcspn(role, "."));
+	/* of a token only the role, not until when it is good; and not the keys of a certificate */
+	return hash_data(role, strcspn(role, ".\n"));
 }
 
 void

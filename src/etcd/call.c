@@ -17,6 +17,7 @@
 #include "etcd/gzip.h"
 #include "etcd/lock.h"
 #include "etcd/loop.h"
+#include "etcd/member.h"
 #include "etcd/metrics.h"
 #include "etcd/service.h"
 #include "etcd/tls.h"
@@ -69,7 +70,8 @@ call_create(Connection *connection)
 	connection->calls = call;
 	connection_keep(connection, CALL_SIZE);
 	call->format = FORMAT_PAGE;
-	call->role = connection->role == NULL ? "" : connection->role;
+	call->role = connection->role == NULL ? "" :
+		member.takes_keys ? connection->role_with_keys : connection->role;
 	call->begun_at = loop_now();
 	call->deadline = loop_now() + REQUEST_TIMEOUT_MS;
 	return call;
@@ -138,6 +140,10 @@ set_token(Call *call, const char *value, size_t length)
 	for (size_t i = 0; i < token.length; i++)
 		if (token.data[i] > '~')
 			token.data[i] = '?';
+
+	/* A token does not make up for a revoked certificate. */
+	if (member.takes_keys && call->connection->role != NULL)
+		buffer_printf(&token, "%s", strrchr(call->connection->role_with_keys, ETCD_KEYS_SEPARATOR));
 	free(call->token);
 	call->role = call->token = (char *) token.data;
 }

@@ -283,6 +283,7 @@ connection_close(Connection *connection)
 	n_connections--;
 	connection_keep(connection, -(ptrdiff_t) connection->n_kept);
 	free(connection->role);
+	free(connection->role_with_keys);
 	buffer_free(&connection->greeting);
 	buffer_free(&connection->output);
 
@@ -442,7 +443,8 @@ shake_hands(Connection *connection)
 	{
 		connection->is_shaking_hands = false;
 		return tls_still_accepts(connection->ssl) &&
-			tls_read_identity(connection->ssl, &connection->role);
+			tls_read_identity(connection->ssl, &connection->role) &&
+			tls_read_keys(connection->ssl, connection->role, &connection->role_with_keys);
 	}
 	error = SSL_get_error(connection->ssl, result);
 	loop_watch(&connection->source, connection->source.fd,
@@ -553,7 +555,7 @@ connection_open(int fd, const struct sockaddr_storage *address, int listener, SS
 	connection = allocate(sizeof(Connection));
 	connection->source.fd = -1;
 	connection->source.on_ready = on_connection_ready;
-	connection->active_at = loop_now();
+	connection->opened_at = connection->active_at = loop_now();
 	connection->address = hash_address(address);
 	connection->listener = listener;
 	if (tls != NULL)
@@ -642,6 +644,12 @@ connection_review_all(void)
 			begin_drain(connection);
 	}
 	has_pending_work = true;
+}
+
+const Connection *
+connection_first(void)
+{
+	return connections;
 }
 
 void

@@ -73,6 +73,8 @@ struct Connection
 	SSL		   *ssl;			/* NULL without TLS */
 	bool		is_shaking_hands;
 	char	   *role;			/* that its certificate is for; NULL: it has none */
+	char	   *role_with_keys; /* the same, and the keys of the certificate (etcd_wire.h) */
+	int64_t		opened_at;
 	uint8_t		address;		/* a hash of the client's */
 	uint8_t		owner;			/* a hash of the credentials that were good; 0: none were yet */
 	const Protocol *protocol;	/* NULL until the first bytes tell */
@@ -144,5 +146,8 @@ extern void connection_review_all(void);
 extern void connection_leader_lost(void);
 
 extern int	connection_count(void);
+
+/* Return the first of all connections, or NULL. */
+extern const Connection *connection_first(void);
 
 #endif							/* STORE_ETCD_CONNECTION_H */

@@ -31,7 +31,7 @@
 #define LEADERLESS_ELECTIONS	3
 #define MIN_LEADERLESS_MS		3000
 
-#define N_REPORT_FIELDS		(PB_REPORT_ELECTION_TIMEOUT_MS + 1)
+#define N_REPORT_FIELDS		(PB_REPORT_TAKES_KEYS + 1)
 
 MemberStatus member = {.version = ETCD_VERSION};
 
@@ -129,6 +129,7 @@ read_report(const uint8_t *response, size_t length)
 	member.member_id = header[PB_HEADER_MEMBER_ID].value;
 	member.raft_term = header[PB_HEADER_RAFT_TERM].value;
 	member.is_learner = report[PB_STATUS_IS_LEARNER].value != 0;
+	member.takes_keys = report[PB_REPORT_TAKES_KEYS].value != 0;
 	member.has_space_alarm = has_error(response, length, "alarm:NOSPACE");
 	member.has_corruption_alarm = has_error(response, length, "alarm:CORRUPT");
 	member.is_known = true;

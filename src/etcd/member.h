@@ -17,6 +17,7 @@ typedef struct MemberStatus
 	bool		is_serving;		/* clients should use it */
 	bool		has_leader;		/* stays true during a normal election */
 	bool		is_learner;
+	bool		takes_keys;		/* see ETCD_KEYS_SEPARATOR */
 	bool		has_space_alarm;
 	bool		has_corruption_alarm;
 	uint64_t	cluster_id;

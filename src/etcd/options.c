@@ -29,6 +29,7 @@ static const char usage[] =
 	"  --cert=FILE --key=FILE    server certificate and key for TLS\n"
 	"  --client-ca=FILE          CAs and revocation lists for client certificates, whose\n"
 	"                            common name selects the role\n"
+	"  --crl=FILE                further revocation lists for client certificates\n"
 	"  --client-cert-auth        require a client certificate\n"
 	"  --tls-min-version=V       TLS1.2 (default) or TLS1.3\n"
 	"  --insecure                allow addresses other than loopback without TLS\n"
@@ -45,6 +46,7 @@ static const struct option known[] = {
 	{"cert", required_argument, NULL, 'c'},
 	{"key", required_argument, NULL, 'k'},
 	{"client-ca", required_argument, NULL, 'a'},
+	{"crl", required_argument, NULL, 'x'},
 	{"insecure", no_argument, NULL, 'i'},
 	{"progress-interval", required_argument, NULL, 'p'},
 	{"client-cert-auth", no_argument, NULL, 'r'},
@@ -120,6 +122,9 @@ options_read(int argc, char **argv, Options *options)
 				break;
 			case 'a':
 				options->client_ca = optarg;
+				break;
+			case 'x':
+				options->crl = optarg;
 				break;
 			case 'i':
 				options->is_insecure = true;

@@ -30,6 +30,7 @@ typedef struct Options
 	const char *key;
 	const char *passphrase;
 	const char *client_ca;
+	const char *crl;
 	bool		requires_certificate;
 	bool		requires_tls13;
 } Options;

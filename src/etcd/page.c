@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "etcd/connection.h"
+#include "etcd/client_list.h"
 #include "etcd/loop.h"
 #include "etcd/metrics.h"
 #include "etcd/probe.h"
@@ -118,6 +119,8 @@ service_page(Call *call)
 		serve_version(call);
 	else if (strcmp(call->path, "/metrics") == 0)
 		serve_metrics(call);
+	else if (strcmp(call->path, "/clients") == 0)
+		client_list_serve(call);
 	else if (!probe_http(call))
 		end_with_string(call, 404, TEXT, "404 page not found\n");
 }

@@ -17,9 +17,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "protocol/certificate_key.h"
 #include "protocol/etcd_wire.h"
 
-/* Identifies one version of the certificate, key and CA files. */
+/* Identifies one version of the certificate, key, CA and CRL files. */
 typedef struct FileVersions
 {
 	struct
@@ -27,7 +28,7 @@ typedef struct FileVersions
 		int64_t		inode;
 		int64_t		size;
 		int64_t		changed_ns;
-	}			files[3];
+	}			files[4];
 } FileVersions;
 
 static SSL_CTX *current;
@@ -37,7 +38,7 @@ static FileVersions attempted;	/* at the last tls_configure() */
 static FileVersions
 stat_files(const Options *options)
 {
-	const char *paths[] = {options->cert, options->key, options->client_ca};
+	const char *paths[] = {options->cert, options->key, options->client_ca, options->crl};
 	FileVersions versions = {0};
 
 	for (size_t i = 0; i < sizeof(paths) / sizeof(paths[0]); i++)
@@ -135,7 +136,7 @@ is_revoked(const STACK_OF(X509_OBJECT) *objects, X509 *certificate)
 }
 
 /*
- * Refuse a chain if a CRL of the CA file lists any of its certificates.
+ * Refuse a chain if a CRL of the CA file or the CRL file lists any of its certificates.
  *
  * As in etcd, a CRL is configuration: its dates and signature do not matter, and a CA needs
  * none.  X509_V_FLAG_CRL_CHECK would refuse all clients of a CA without a current CRL.
@@ -160,6 +161,16 @@ verify_certificate(int is_valid, X509_STORE_CTX *verification)
 	return true;
 }
 
+/* Certificates in that file must not become trusted. */
+static bool
+load_revocation_lists(SSL_CTX *context, const char *path)
+{
+	X509_STORE *store = SSL_CTX_get_cert_store(context);
+	X509_LOOKUP *lookup = X509_STORE_add_lookup(store, X509_LOOKUP_file());
+
+	return lookup != NULL && X509_load_crl_file(lookup, path, X509_FILETYPE_PEM) > 0;
+}
+
 /* Returns NULL, or the path of the file that could not be loaded. */
 static const char *
 load_files(SSL_CTX *context, const Options *options)
@@ -177,6 +188,8 @@ load_files(SSL_CTX *context, const Options *options)
 		return NULL;
 	if (SSL_CTX_load_verify_locations(context, options->client_ca, NULL) != 1)
 		return options->client_ca;
+	if (options->crl != NULL && !load_revocation_lists(context, options->crl))
+		return options->crl;
 	SSL_CTX_set_client_CA_list(context, SSL_load_client_CA_file(options->client_ca));
 	SSL_CTX_set_verify(context, SSL_VERIFY_PEER |
 					   (options->requires_certificate ? SSL_VERIFY_FAIL_IF_NO_PEER_CERT : 0),
@@ -320,4 +333,20 @@ tls_read_identity(SSL *ssl, char **role)
 	return strlen(name) == (size_t) length && !starts_with(name, ETCD_TOKEN_PREFIX) &&
 		!starts_with(name, ETCD_ACCEPTED_TOKEN_PREFIX) &&
 		!starts_with(name, ETCD_CERTIFICATE_PREFIX);
+}
+
+bool
+tls_read_keys(SSL *ssl, const char *role, char **role_with_keys)
+{
+	char		keys[CERTIFICATE_KEYS_SIZE];
+	Buffer		text = {0};
+
+	if (role == NULL)
+		return true;
+	if (!certificate_keys(ssl, keys) || keys[0] == '\0')
+		return false;
+	buffer_printf(&text, "%s%c%s", role, ETCD_KEYS_SEPARATOR, keys);
+	*role_with_keys = strdup((const char *) text.data);
+	buffer_free(&text);
+	return *role_with_keys != NULL;
 }

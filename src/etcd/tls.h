@@ -37,4 +37,7 @@ extern bool tls_still_accepts(SSL *ssl);
  */
 extern bool tls_read_identity(SSL *ssl, char **role);
 
+/* Append the keys of the certificate to a copy of that role, if there is one. */
+extern bool tls_read_keys(SSL *ssl, const char *role, char **role_with_keys);
+
 #endif							/* STORE_ETCD_TLS_H */

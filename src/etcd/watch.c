@@ -375,7 +375,7 @@ refuse_watcher(Watcher *watcher, const char *why)
 }
 
 static void
-begin_watcher(Watcher *watcher)
+begin_watcher(Watcher *watcher, int64_t history_start)
 {
 	WatchStream *stream = watcher->stream;
 	Response	response = {.created = true};
@@ -397,18 +397,25 @@ begin_watcher(Watcher *watcher)
 	response.watch_id = watcher->id;
 	respond(stream, &response, NULL);
 	add_watcher(stream, watcher);
-	changes_follow(watcher);
+
+	/* That revision can be read, but its events show the state before it. */
+	if (history_start != 0 && watcher->asked_start == history_start)
+		watcher->asked_start++;
+	if (watcher->asked_start != 0 && watcher->asked_start < history_start)
+		watcher_cancel_compacted(watcher, history_start);
+	else
+		changes_follow(watcher);
 }
 
 static int64_t
-read_uncompacted(const PGresult *result)
+read_number(const PGresult *result, int field)
 {
-	ProtobufField fields[PB_WATCH_UNCOMPACTED + 1];
+	ProtobufField fields[PB_WATCH_HISTORY_START + 1];
 	size_t		length;
 	const uint8_t *answer = service_answer(result, &length);
 
-	protobuf_read(answer, length, fields, PB_WATCH_UNCOMPACTED + 1);
-	return (int64_t) fields[PB_WATCH_UNCOMPACTED].value;
+	protobuf_read(answer, length, fields, PB_WATCH_HISTORY_START + 1);
+	return (int64_t) fields[field].value;
 }
 
 /* Begin a watcher if the member says that its client may read what it watches. */
@@ -425,8 +432,8 @@ on_judged(void *context, PGresult *result)
 		call->watch->asked = NULL;
 		if (error == NULL)
 		{
-			watcher->uncompacted = read_uncompacted(result);
-			begin_watcher(watcher);
+			watcher->uncompacted = read_number(result, PB_WATCH_UNCOMPACTED);
+			begin_watcher(watcher, read_number(result, PB_WATCH_HISTORY_START));
 		}
 		else if (status == ETCD_UNAVAILABLE ||
 				 (call->watch->n_watchers > 0 && access_needs_login(status, error)))

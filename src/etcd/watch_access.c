@@ -102,27 +102,16 @@ append_range(Buffer *request, const RangeNode *range)
 	append_field(request, PB_RANGE_KEY, range->key, range->key_length);
 }
 
-/* Say whether credentials can only stand for a PostgreSQL role, which needs no read barrier. */
-static bool
-is_postgresql_role(const Call *call)
-{
-	if (call->token != NULL)
-		return call->token[strlen(ETCD_TOKEN_PREFIX)] != ETCD_TOKEN_OF_USER;
-	return call->role[0] != '\0' &&
-		strncmp(call->role, ETCD_CERTIFICATE_PREFIX, strlen(ETCD_CERTIFICATE_PREFIX)) != 0;
-}
-
 void
 access_ask(Watcher *watcher, QueryDone done)
 {
 	Call	   *call = watcher->stream->call;
-	bool		may_wait = member.has_leader && !is_postgresql_role(call);
 	Buffer		request = {0};
 
 	watcher->authorization = authorization_now();
 	append_range(&request, &watcher->range);
-	service_ask_in(may_wait ? SHARES_BARRIER : SHARES_SNAPSHOT, call, call->role, "Watch/Watch",
-				   request.data, request.length, done);
+	service_ask_in(member.has_leader ? SHARES_BARRIER : SHARES_SNAPSHOT, call, call->role,
+				   "Watch/Watch", request.data, request.length, done);
 	buffer_free(&request);
 }
 

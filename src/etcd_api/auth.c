@@ -130,10 +130,33 @@ may_txn(const EtcdClient *client, const KeyTxn *txn)
  * ------------------------------------------------------------------------
  */
 
+/* The history that is hidden from a client looks compacted to it. */
+static bool
+reads_hidden_history(const EtcdClient *client, const RangeRequest *range)
+{
+	return range->revision > 0 && range->revision < client_history_start(client, &range->range);
+}
+
+static bool
+txn_reads_hidden_history(const EtcdClient *client, const KeyTxn *txn)
+{
+	for (int i = 0; i < txn->n_success + txn->n_failure; i++)
+	{
+		const KeyOp *op = i < txn->n_success ? &txn->success[i] : &txn->failure[i - txn->n_success];
+
+		if (op->kind == KEY_OP_RANGE ? reads_hidden_history(client, &op->u.range) :
+			op->kind == KEY_OP_TXN && txn_reads_hidden_history(client, op->u.txn))
+			return true;
+	}
+	return false;
+}
+
 const EtcdError *
 authorize_range(const EtcdClient *client, const EtcdRequest *request)
 {
-	return client_may(client, KEY_USE_READ, &request->range.range) ? NULL : &ETCD_DENIED;
+	if (!client_may(client, KEY_USE_READ, &request->range.range))
+		return &ETCD_DENIED;
+	return reads_hidden_history(client, &request->range) ? &ETCD_COMPACTED : NULL;
 }
 
 const EtcdError *
@@ -157,7 +180,9 @@ authorize_delete(const EtcdClient *client, const EtcdRequest *request)
 const EtcdError *
 authorize_txn(const EtcdClient *client, const EtcdRequest *request)
 {
-	return may_txn(client, &request->txn) ? NULL : &ETCD_DENIED;
+	if (!may_txn(client, &request->txn))
+		return &ETCD_DENIED;
+	return txn_reads_hidden_history(client, &request->txn) ? &ETCD_COMPACTED : NULL;
 }
 
 /* Judge what concerns all keys: to compact them, and to defragment. */
@@ -203,6 +228,15 @@ const EtcdError *
 authorize_read_all(const EtcdClient *client, const EtcdRequest *request)
 {
 	return client_may(client, KEY_USE_READ, &everything) ? NULL : &ETCD_DENIED;
+}
+
+const EtcdError *
+authorize_monitor(const EtcdClient *client, const EtcdRequest *request)
+{
+	if (client->is_user)
+		return &ETCD_DENIED;
+	return pg_class_aclcheck(table_oid("status"), client->role, ACL_SELECT) == ACLCHECK_OK ?
+		NULL : &ETCD_DENIED;
 }
 
 /* Quotas name the tenants, which a role that reads all keys sees anyway. */

@@ -202,6 +202,7 @@ call_write(EtcdCall *call, KeyMethod method, Bytes request)
 	command.key_request = request;
 	command.has_expected = call->generation != 0 && api_version() >= 3;
 	command.expected = call->generation;
+	command.access_generation = call->access_generation;
 	initStringInfo(&call->command);
 	api_encode(&command, &call->command);
 	return NULL;

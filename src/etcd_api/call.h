@@ -75,6 +75,7 @@ typedef struct EtcdCall
 	bool		is_external;	/* sent by a client, and not made by store.import() */
 	const EtcdClient *client;	/* who this is; set by etcd_perform() */
 	int64		generation;		/* that its command must find when applied; 0: any */
+	int64		access_generation;	/* likewise */
 	bool		is_stale;		/* it found another, and changed nothing */
 	EtcdView   *view;
 	StringInfoData command;		/* that it comes to, as the raft worker takes it */

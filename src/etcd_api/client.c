@@ -23,11 +23,18 @@
 #include "common/compat.h"
 #include "etcd_api/token.h"
 #include "ipc/endpoint_status.h"
+#include "ipc/node_status.h"
 #include "miscadmin.h"
+#include "storage/access_cache.h"
 #include "utils/acl.h"
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
 #include "utils/timestamp.h"
+
+/* The client tries again, or uses another member. */
+static const EtcdError ROLE_NOT_READY = {
+	ETCD_UNAVAILABLE, "store: the role is not up to date on this member yet"
+};
 
 /*
  * Refuse a client whose role can never be served, and tell operators, who meant to let it in.
@@ -69,6 +76,10 @@ client_check_can_act(const char *name, Oid role)
 {
 	if (member_can_set_role(GetUserId(), role))
 		return NULL;
+
+	/* Nobody could grant each new role of the cluster to the endpoint on all members. */
+	if (client_is_endpoint_role(GetUserId()) && access_of(role)->is_marked)
+		return NULL;
 	return refuse_role(name, psprintf("it was not granted to \"%s\" (store.etcd_role)",
 									  GetUserNameFromId(GetUserId(), false)));
 }
@@ -102,11 +113,52 @@ client_auth_is_required(Snapshot snapshot)
 	return store_etcd_anonymous_role[0] == '\0' || auth_get_state(snapshot).enabled;
 }
 
+/* Check what the cluster has recorded for a role.  An unmarked one is this server's own. */
+static const EtcdError *
+check_cluster_role(const EtcdClient *client)
+{
+	const RoleAccess *access = OidIsValid(client->role) ? access_of(client->role) : NULL;
+	const RoleRecord *record = access != NULL ? access->record : access_record(client->name);
+
+	if (record == NULL || record->login == ROLE_OF_HOST || (access != NULL && !access->is_marked))
+		return NULL;
+	if (access == NULL || !access->is_bound)
+		return &ROLE_NOT_READY;
+	if (record->public_key != NULL && client->keys[0] != '\0' &&
+		strncmp(client->keys, record->public_key, CERTIFICATE_KEY_LENGTH) != 0)
+		return &ETCD_DENIED;
+	return NULL;
+}
+
+/* A token is checked against this server's password, which follows the replicated one. */
+static bool
+has_outdated_password(const EtcdClient *client)
+{
+	const RoleAccess *access = access_of(client->role);
+
+	return access->is_bound && access->is_marked &&
+		login_password_of(client->name) != login_password_hash(access->record->verifier);
+}
+
+/* Note that a change to the access records can change who the client is, or what it may do. */
+static void
+depend_on_access(EtcdClient *client)
+{
+	if (client->access_generation == 0 && status_version() >= ACCESS_VERSION)
+		client->access_generation = access_generation();
+}
+
 static const EtcdError *
 identify_role(EtcdClient *client, const char *name, bool needs_login)
 {
+	const EtcdError *error;
+
 	client->name = name;
 	client->role = client_find_role(name);
+	if (!OidIsValid(client->role) || !has_bypassrls_privilege(client->role) || login_own() != NULL)
+		depend_on_access(client);
+	if ((error = check_cluster_role(client)) != NULL)
+		return error;
 	if (!OidIsValid(client->role))
 		return refuse_role(name, "there is no such role");
 	if (needs_login && client->role != GetUserId() && !can_log_in(client->role))
@@ -193,6 +245,8 @@ identify_token(EtcdClient *client, Snapshot snapshot, const char *token, bool wa
 	if (token[0] == ETCD_TOKEN_OF_USER)
 		return identify_user(client, snapshot, name);
 	error = identify_role(client, name, true);
+	if (error == NULL && has_outdated_password(client))
+		return &ROLE_NOT_READY;
 	return error == NULL && password_has_expired(client->role) ? &ETCD_INVALID_TOKEN : error;
 }
 
@@ -204,7 +258,7 @@ identify_certificate(EtcdClient *client, Snapshot snapshot, const char *name)
 
 	client->is_doubtful = true;
 	depend_on_auth_state(client, snapshot);
-	if (OidIsValid(client_find_role(name)) &&
+	if ((OidIsValid(client_find_role(name)) || access_record(name) != NULL) &&
 		!auth_get_user(snapshot, bytes_from_string(name), &user))
 		return identify_role(client, name, true);
 	if (name[0] == '\0' || !client_auth_is_required(snapshot))
@@ -225,7 +279,17 @@ static const EtcdError *
 identify(EtcdClient *client, Snapshot snapshot)
 {
 	const char *text = client->credentials;
+	const char *separator = strrchr(text, ETCD_KEYS_SEPARATOR);
 
+	client->keys = "";
+	if (separator != NULL)
+	{
+		client->keys = separator + 1;
+		text = pnstrdup(text, separator - text);
+		depend_on_access(client);
+		if (access_is_revoked(client->keys))
+			return &ETCD_DENIED;
+	}
 	if (text[0] == '\0')
 		return identify_anonymous(client, snapshot);
 	if (skip_prefix(&text, ETCD_TOKEN_PREFIX))
@@ -276,6 +340,12 @@ bool
 client_is_unrestricted(const EtcdClient *client)
 {
 	return client->is_user ? client->is_root : key_policy_is_unrestricted(client->role);
+}
+
+int64
+client_history_start(const EtcdClient *client, const KeyRange *range)
+{
+	return client->is_user ? 0 : key_policy_history_start(client->role, range);
 }
 
 const char *

@@ -21,6 +21,8 @@ struct EtcdClient
 	bool		is_current;		/* identified after a barrier */
 	bool		is_doubtful;	/* replication lag could be why it is refused */
 	int64		generation;		/* auth_generation() that it depends on; 0: none */
+	int64		access_generation;	/* likewise, of access_store.h */
+	const char *keys;			/* of its certificate; empty if it has none */
 
 	const char *name;
 	Oid			role;			/* InvalidOid for an etcd user, who has the rest: */
@@ -37,6 +39,9 @@ extern const EtcdClient *client_identify(EtcdView *view, const char *credentials
 /* As key_policy_admits() and key_policy_is_unrestricted(), for either kind of client. */
 extern bool client_may(const EtcdClient *client, KeyUse use, const KeyRange *range);
 extern bool client_is_unrestricted(const EtcdClient *client);
+
+/* As key_policy_history_start(). */
+extern int64 client_history_start(const EtcdClient *client, const KeyRange *range);
 
 /* Return the name under which its leases are stored and counted. */
 extern const char *client_lease_owner(const EtcdClient *client);

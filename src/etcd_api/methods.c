@@ -9,7 +9,8 @@
  * another member has acknowledged.  So a verdict that depends on them is confirmed against a state
  * that is newer than the call.  A read does that after the barrier that it needs anyway.  A write
  * carries the auth_generation() that authorized it, and the state machine refuses it at any
- * other; batch.c then repeats the call after a barrier.
+ * other; batch.c then repeats the call after a barrier.  The same goes for the replicated grants
+ * and revoked certificates, and their access generation.
  *
  * Copyright (c) 2026, store contributors
  *
@@ -218,13 +219,15 @@ static const EtcdMethod methods[] = {
 	{"Endpoint/Publish", NULL, authorize_reader, etcd_publish_urls},
 	{"Endpoint/Metrics", NULL, authorize_reader, etcd_metrics},
 	{"Endpoint/QuotaMetrics", NULL, authorize_quotas, etcd_quota_metrics, .confirm = CONFIRM_NEVER},
+	{"Endpoint/Clients", NULL, authorize_monitor, NULL, .confirm = CONFIRM_NEVER},
 	{"Endpoint/Login", decode_auth, authorize_login, etcd_login, NULL, EXEMPT_NOBODY},
 	{"Endpoint/RenewTokens", NULL, authorize_renew_tokens, etcd_renew_tokens},
 	{ETCD_OUTCOME_METHOD, decode_numbers, authorize_read_all, etcd_deletion_outcome},
 	{"Endpoint/Reauthorize", NULL, authorize_reader, etcd_reauthorize, .confirm = CONFIRM_NEVER},
 
 	/* For storectl. */
-	{"Identity/ClusterId", NULL, authorize_reader, etcd_cluster_id},
+	{"Identity/ClusterId", NULL, authorize_reader, etcd_cluster_id,
+	.confirm = CONFIRM_WITH_LEADER},
 	{"Quota/QuotaList", decode_range, authorize_reader, etcd_quota_list},
 	{"Deletion/AwaitDeletion", decode_range, authorize_range, etcd_await_deletion},
 
@@ -303,6 +306,25 @@ needs_barrier(const EtcdMethod *method, const EtcdCall *call)
 	return true;
 }
 
+static bool
+is_served_locally(const EtcdMethod *method, const EtcdCall *call)
+{
+	return method->confirm == CONFIRM_NEVER ||
+		(method->is_local != NULL && method->is_local(&call->decoded));
+}
+
+/* Tell whether a grant that this member has not applied yet could overturn a refusal. */
+static bool
+may_lack_grant(const EtcdMethod *method, const EtcdCall *call, const EtcdError *error)
+{
+	if (call->client->access_generation == 0 || error != &ETCD_DENIED || status_copy()->leader == 0)
+		return false;
+
+	/* The request of a client that was refused has not been decoded. */
+	return call->client->error != NULL ?
+		method->confirm != CONFIRM_NEVER : !is_served_locally(method, call);
+}
+
 /* Admit a call, or return why it is refused.  Sets call->generation if that is provisional. */
 static const EtcdError *
 admit(const EtcdMethod *method, EtcdCall *call)
@@ -310,24 +332,25 @@ admit(const EtcdMethod *method, EtcdCall *call)
 	static const EtcdError unconfirmed = {ETCD_UNAVAILABLE, ERROR_TIMED_OUT};
 	const EtcdError *error;
 
-	call->generation = 0;
+	call->generation = call->access_generation = 0;
 	if (call->is_stale)
 		return confirm(method, call);
 	error = check_call(method, call);
 	if (call->client->is_current ||
-		(error != NULL ? !call->client->is_doubtful : call->client->generation == 0))
+		(error != NULL ? !call->client->is_doubtful && !may_lack_grant(method, call, error) :
+		 call->client->generation == 0 && call->client->access_generation == 0))
 		return error;
 
 	/* Bad credentials must not make the batch's other calls wait for an election. */
 	if (error != NULL)
 		return status_copy()->leader == 0 ? &unconfirmed : confirm(method, call);
 
-	if (method->confirm == CONFIRM_NEVER ||
-		(method->is_local != NULL && method->is_local(&call->decoded)))
+	if (is_served_locally(method, call))
 		return NULL;
 	if (needs_barrier(method, call))
 		return confirm(method, call);
 	call->generation = call->client->generation;
+	call->access_generation = call->client->access_generation;
 	return NULL;
 }
 
@@ -367,7 +390,8 @@ etcd_perform(EtcdCall *call)
 		error = execute(method, call);
 
 	/* A transaction that only read has passed a barrier, and will not reach the state machine. */
-	if (call->generation != 0 && call->command.len == 0 && call->view->is_linearizable)
+	if ((call->generation != 0 || call->access_generation != 0) && call->command.len == 0 &&
+		call->view->is_linearizable)
 	{
 		const EtcdError *refusal = check_call(method, call);
 

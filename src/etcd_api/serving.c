@@ -38,8 +38,6 @@ refusal(const NodeStatus *node)
 		return "this member was removed from its cluster";
 	if (node->detached)
 		return "this member is detached from its cluster";
-	if (node->problems[PROBLEM_KEY_GRANTS][0] != '\0')
-		return node->problems[PROBLEM_KEY_GRANTS];
 	PG_TRY();
 	{
 		api_check_serving();
@@ -117,4 +115,5 @@ serving_report(StringInfo buf)
 		append_reason(buf, PB_REPORT_STALL, stall(node, &position));
 	response_number(buf, PB_REPORT_PROGRESS, (int64) position);
 	response_number(buf, PB_REPORT_ELECTION_TIMEOUT_MS, store_election_timeout);
+	response_number(buf, PB_REPORT_TAKES_KEYS, true);
 }

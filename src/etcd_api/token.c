@@ -118,8 +118,10 @@ parse_token(const char *text, Token *token)
 	hex_decode(name, n_digits, token->name);
 	token->expiry = strtoi64(name + n_digits + 1, &end, 16);
 	token->claims = (Bytes) {text, end - text};
-	token->signature = end + 1;
-	return *end == '.' && token->name[0] != '\0';
+	if (*end != '.')
+		return false;
+	token->signature = pnstrdup(end + 1, strcspn(end + 1, (char[]) {ETCD_KEYS_SEPARATOR, 0}));
+	return token->name[0] != '\0';
 }
 
 /* ------------------------------------------------------------------------

@@ -613,6 +613,8 @@ parse_arguments(FunctionCallInfo fcinfo, ChangesRequest *request)
 		request->has_end = key_range_limit(&range, &request->end);
 	}
 	etcd_check_watch(&range);
+	if (request->after < key_policy_history_start(GetUserId(), &range))
+		raise_compacted(key_policy_history_start(GetUserId(), &range) + 1);
 	request->max_bytes = PG_ARGISNULL(3) ? 0 : PG_GETARG_INT32(3);
 	request->in_parts = request->max_bytes < 0;
 	if (request->in_parts)
@@ -652,6 +654,8 @@ etcd_begin_watch(EtcdCall *call, StringInfo buf)
 	response_number(buf, PB_WATCH_UNCOMPACTED,
 					(int64) state_machine_position(snapshot).key_floor + 1);
 	UnregisterSnapshot(snapshot);
+	response_number(buf, PB_WATCH_HISTORY_START,
+					client_history_start(call->client, &call->decoded.watch));
 	return NULL;
 }
 

@@ -64,6 +64,11 @@ static const struct
 		"The session listened to a channel of the store to which its role may not listen any more.",
 		"Use store.watch(), which returns what the role may read."
 	},
+	[END_LOGIN_REVOKED] = {
+		"The session's certificate was revoked, its role was dropped, or the role's credentials "
+		"were changed.",
+		"Connect with the current credentials."
+	},
 	[END_FILLS_QUEUE] = {
 		"The session did not consume its notifications and blocked the server's queue for longer "
 		"than store.max_apply_delay.",

@@ -22,6 +22,7 @@ typedef enum EndReason
 	END_BLOCKS_CLEANING,		/* reads what is to be emptied, for too long */
 	END_RETAINS_DEAD_ROWS,		/* more than store.max_bloat */
 	END_MAY_NOT_LISTEN,			/* lost the right to a channel of the store */
+	END_LOGIN_REVOKED,			/* the cluster no longer accepts its credentials */
 	END_FILLS_QUEUE,			/* listens, and does not read notifications */
 	N_END_REASONS
 } EndReason;

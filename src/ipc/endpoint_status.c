@@ -142,3 +142,11 @@ endpoint_refusal(void)
 	LWLockRelease(endpoint_lock);
 	return reason;
 }
+
+void
+endpoint_forget_refusal(void)
+{
+	LWLockAcquire(endpoint_lock, LW_EXCLUSIVE);
+	endpoint->refused_ms = 0;
+	LWLockRelease(endpoint_lock);
+}

@@ -51,4 +51,7 @@ extern bool endpoint_note_refusal(const char *reason);
 /* Return the reason that was noted last, palloc'd; empty if that is longer ago than a minute. */
 extern char *endpoint_refusal(void);
 
+/* Forget it, because the roles have changed.  The next refused client notes it again. */
+extern void endpoint_forget_refusal(void);
+
 #endif							/* STORE_ENDPOINT_STATUS_H */

@@ -35,6 +35,7 @@ typedef enum WorkerKind
 	WORKER_FLUSH,
 	WORKER_DELETION,
 	WORKER_CHECK,
+	WORKER_ACCESS,
 	N_WORKERS
 } WorkerKind;
 
@@ -46,8 +47,6 @@ enum
 	PROBLEM_DIVERGENCE,			/* members whose state differs; raft worker */
 	PROBLEM_BLOAT,				/* what holds back VACUUM; apply worker */
 	PROBLEM_MEMBER_CHECK,		/* all findings of admin/member_check.c */
-	PROBLEM_GRANTS,				/* of those, why this member is not ready */
-	PROBLEM_KEY_GRANTS,			/* of those, why it is not ready for etcd clients */
 	PROBLEM_FORK,				/* members whose log has forked; admin/rivals.c */
 	PROBLEM_DAMAGE,				/* valid only while damage is reported; see damage.h */
 	PROBLEM_OLD_HISTORY,		/* see check_status_is_proven(); check worker */
@@ -254,11 +253,10 @@ typedef struct SharedProgress
 
 	/*
 	 * The member check, by monotonic_ms(): when it runs next, which any process may set
-	 * to 0; and since when it has had findings, and critical ones (0: it has none).
+	 * to 0; and since when it has had findings (0: it has none).
 	 */
 	pg_atomic_uint64 check_due_ms;
 	pg_atomic_uint64 findings_since_ms;
-	pg_atomic_uint64 lacks_grants_since_ms;
 
 	/* the kinds of Damage that were reported; see damage.h */
 	pg_atomic_uint32 damage;

@@ -25,7 +25,8 @@
 #define COMMAND_MUST_EXIST		0x10
 #define COMMAND_MUST_NOT_EXIST	0x20
 #define COMMAND_FORCE			0x40
-#define COMMAND_FLAGS			0x7F	/* all of them */
+#define COMMAND_HAS_GENERATION	0x80	/* in the last bytes */
+#define COMMAND_FLAGS			0x7F	/* all of them before version 4 */
 
 /* The strings of the key, in this order. */
 enum
@@ -162,6 +163,8 @@ check_shape(const CommandHeader *header)
 	if ((header->body_length != 0) != (has_body(op) || op == COMMAND_TXN || op == COMMAND_KEYS))
 		return "command without a body, or with a body too much";
 
+	if (header->version >= 4)
+		flags &= ~COMMAND_HAS_GENERATION;
 	if (flags & ~COMMAND_FLAGS)
 		return "unknown flags in command";
 	if (!has_key(op) && flags != 0 &&
@@ -272,6 +275,8 @@ make_header(const Command *command, CommandHeader *header)
 		header->admitted = command->admitted;
 		header->max_size_kb = command->max_size_kb;
 	}
+	if (command->access_generation != 0)
+		header->flags |= COMMAND_HAS_GENERATION;
 	if (command->force)
 		header->flags |= COMMAND_FORCE;
 	header->manager_length = text_length(command->manager);
@@ -360,6 +365,8 @@ command_encode(StringInfo buf, const Command *command)
 		appendBinaryStringInfo(buf, (char *) counts, sizeof(counts));
 		appendBinaryStringInfo(buf, command->parts.data, command->parts.length);
 	}
+	if (command->access_generation != 0)
+		appendBinaryStringInfo(buf, (const char *) &command->access_generation, sizeof(int64));
 }
 
 void
@@ -459,7 +466,7 @@ check_part(const Command *txn, const Command *part, uint32 number)
 		(!is_compare && !has_key(part->op)) ||
 		(part->op == COMMAND_UPDATE && txn->version < TXN_UPDATE_VERSION))
 		return "unexpected operation in transaction";
-	if (part->reason != 0 || part->time != 0 ||
+	if (part->reason != 0 || part->time != 0 || part->access_generation != 0 ||
 		part->request.origin != 0 || part->request.sequence != 0 || part->request.slot != 0)
 		return "unexpected value in part of transaction";
 	return NULL;
@@ -629,6 +636,7 @@ decode(const char *data, Size length, Command *command)
 	const char *end = data + length;
 	const char *problem;
 	uint8		version = command_version(data, length);
+	int64		generation = 0;
 
 	/* the version first, because the rest may mean something else in another */
 	if (version > COMMAND_VERSION)
@@ -641,6 +649,14 @@ decode(const char *data, Size length, Command *command)
 	if (problem)
 		return problem;
 
+	if (header.flags & COMMAND_HAS_GENERATION)
+	{
+		end -= sizeof(generation);
+		memcpy(&generation, end, sizeof(generation));
+		if (length < sizeof(header) + sizeof(generation) || generation == 0)
+			return "malformed access generation in command";
+	}
+
 	position = data + sizeof(header);
 	for (int i = 0; i < KEY_PARTS; i++)
 	{
@@ -650,6 +666,7 @@ decode(const char *data, Size length, Command *command)
 	}
 
 	read_header(&header, command);
+	command->access_generation = generation;
 	command->key.api_group = parts[KEY_API_GROUP];
 	command->key.version = parts[KEY_VERSION];
 	command->key.kind = parts[KEY_KIND];

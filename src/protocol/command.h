@@ -12,7 +12,7 @@
  * endianness, which the message header checks), the strings of the key, each
  * with its terminating NUL, padding to 4 bytes, and the jsonb datum with its
  * varlena header last, so that a decoded command points into the bytes and
- * copies nothing.
+ * copies nothing.  Since version 4, an access generation can follow.
  *
  * A transaction (COMMAND_TXN) holds commands in place of the jsonb: compares,
  * and the operations of its two branches, each encoded like any other.
@@ -197,6 +197,8 @@ typedef struct Command
 	Bytes		key_request;	/* KEYS: its protobuf message */
 	Jsonb	   *body;			/* object or patch; NULL for the others */
 	TxnParts	parts;			/* TXN */
+	int64		access_generation;	/* that authorized it (storage/access_store.h), since
+									 * version 4; 0: it depends on none */
 } Command;
 
 /* Append the encoded command to buf. */

@@ -73,6 +73,12 @@ typedef enum EtcdCode
 #define ETCD_ACCEPTED_TOKEN_PREFIX	"valid:"	/* accepted earlier on the same stream */
 #define ETCD_CERTIFICATE_PREFIX		"cert:"
 
+/*
+ * If the connection has a client certificate, a role argument of any form ends with this and the
+ * keys of its chain (certificate_key.h).  The server must have reported PB_REPORT_TAKES_KEYS.
+ */
+#define ETCD_KEYS_SEPARATOR			'\n'
+
 /* The name of the program, and the application_name of its sessions. */
 #define ETCD_PROGRAM	"store-etcd"
 
@@ -165,6 +171,7 @@ enum
 	PB_REPORT_STALL = 21,
 	PB_REPORT_PROGRESS = 22,
 	PB_REPORT_ELECTION_TIMEOUT_MS = 23,
+	PB_REPORT_TAKES_KEYS = 24,
 
 	PB_ALARM_RESPONSE_ALARMS = 2,
 
@@ -181,6 +188,7 @@ enum
 
 	/* In the answer to Watch/Watch, which no client sees.  Release 0.2 sends none. */
 	PB_WATCH_UNCOMPACTED = 3,	/* the first revision above the compaction revision */
+	PB_WATCH_HISTORY_START = 4, /* for this client, the history is compacted up to here */
 
 	PB_METRICS_TEXT = 2,
 	PB_METRICS_HAS_QUOTAS = 3,	/* Endpoint/QuotaMetrics has more, for those who may see it */

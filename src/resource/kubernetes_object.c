@@ -309,6 +309,7 @@ read_json(Bytes value, KubernetesClaims *claims)
 	claims->name = json_string(nodes, metadata, "name");
 	claims->namespace = json_string(nodes, metadata, "namespace");
 	claims->uid = json_string(nodes, metadata, "uid");
+	claims->is_terminating = json_string(nodes, metadata, "deletionTimestamp").length > 0;
 	generation = json_field(nodes, metadata, "generation");
 	if (generation != 0 && nodes[generation].type == 0)
 		claims->generation = strtoi64(pnstrdup(nodes[generation].text.data,
@@ -410,5 +411,6 @@ kubernetes_identify(Bytes key, Bytes value, int rules, KubernetesIdentity *ident
 	identity->has_uid = is_uuid(claims.uid, &identity->uid);
 	identity->generation = claims.generation;
 	identity->labels = claims.labels;
+	identity->is_terminating = claims.is_terminating;
 	return true;
 }

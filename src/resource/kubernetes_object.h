@@ -32,6 +32,7 @@ typedef struct KubernetesIdentity
 	pg_uuid_t	uid;
 	int64		generation;
 	Jsonb	   *labels;			/* NULL: none */
+	bool		is_terminating; /* it has a deletionTimestamp, and is not encrypted */
 } KubernetesIdentity;
 
 /*

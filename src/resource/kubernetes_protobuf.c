@@ -52,6 +52,7 @@ enum
 	METADATA_UID = 5,
 	METADATA_RESOURCE_VERSION = 6,
 	METADATA_GENERATION = 7,
+	METADATA_DELETION_TIMESTAMP = 9,
 	METADATA_LABELS = 11
 };
 
@@ -624,6 +625,7 @@ kubernetes_read_claims(Bytes envelope, KubernetesClaims *claims)
 	claims->namespace = field_bytes(&found[field_at(type, METADATA_NAMESPACE)].last);
 	claims->uid = field_bytes(&found[field_at(type, METADATA_UID)].last);
 	claims->generation = (int64) found[field_at(type, METADATA_GENERATION)].last.value;
+	claims->is_terminating = found[field_at(type, METADATA_DELETION_TIMESTAMP)].last.length > 0;
 	labels = &found[field_at(type, METADATA_LABELS)];
 	if (labels->count > 0)
 	{

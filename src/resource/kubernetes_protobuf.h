@@ -64,6 +64,7 @@ typedef struct KubernetesClaims
 	Bytes		resource_version;
 	int64		generation;
 	Jsonb	   *labels;
+	bool		is_terminating; /* it has a deletionTimestamp */
 } KubernetesClaims;
 
 /* Read the envelope of an object, and its metadata; what cannot be read is left as it is. */

@@ -160,8 +160,8 @@ auth_get_user(Snapshot snapshot, Bytes name, AuthUser *user)
 	return found;
 }
 
-static void
-put_user(Bytes name, const AuthUser *user)
+static Bytes
+encode_user(const AuthUser *user)
 {
 	StringInfoData buf;
 	ListCell   *lc;
@@ -170,7 +170,24 @@ put_user(Bytes name, const AuthUser *user)
 	response_bytes(&buf, PB_USER_VERIFIER, user->verifier);
 	foreach(lc, user->roles)
 		response_bytes(&buf, PB_USER_ROLES, *(Bytes *) lfirst(lc));
-	cluster_data_put(AUTH_USER_SECTION, name, (Bytes) {buf.data, buf.len});
+	return (Bytes) {buf.data, buf.len};
+}
+
+static void
+put_user(Bytes name, const AuthUser *user)
+{
+	cluster_data_put(AUTH_USER_SECTION, name, encode_user(user));
+}
+
+/* With an empty verifier, the user could never get a password again. */
+Bytes
+auth_user_without_password(Bytes record)
+{
+	AuthUser	user = decode_user(record);
+
+	if (user.verifier.length > 0)
+		user.verifier = bytes_from_string("!");
+	return encode_user(&user);
 }
 
 /* Tell whether a user has a role, and where in the list it is or belongs. */

@@ -86,6 +86,9 @@ extern bool auth_get_user(Snapshot snapshot, Bytes name, AuthUser *user);
 extern bool auth_get_role(Snapshot snapshot, Bytes name, List **permissions);
 extern bool auth_user_has_role(const AuthUser *user, Bytes role);
 
+/* Return a user's record with a verifier that no password matches. */
+extern Bytes auth_user_without_password(Bytes record);
+
 /*
  * Return a number that grows with every change to users, roles or "enabled".  etcd's revision
  * does not count AuthEnable.  Commands of version 3 carry it, so it is part of their rules.

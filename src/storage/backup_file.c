@@ -20,6 +20,8 @@
 #include "mb/pg_wchar.h"
 #include "miscadmin.h"
 #include "protocol/cluster_id.h"
+#include "storage/access_store.h"
+#include "storage/auth_store.h"
 #include "storage/cluster_data.h"
 #include "storage/fd.h"
 #include "storage/integrity.h"
@@ -117,6 +119,13 @@ has_words(const char *section)
 		strcmp(section, LEDGER_SECTION) != 0;
 }
 
+static bool
+is_in_backups(const char *section)
+{
+	return strncmp(section, CLUSTER_DATA_USER_PREFIX, strlen(CLUSTER_DATA_USER_PREFIX)) == 0 ||
+		strcmp(section, ACCESS_ROLE_SECTION) == 0 || strcmp(section, ACCESS_REVOKED_SECTION) == 0;
+}
+
 /* Convert such a value to big-endian, or back. */
 static Datum
 swap_words(Datum value)
@@ -209,6 +218,7 @@ struct BackupWriter
 {
 	BackupOrigin origin;
 	Summary		summary;
+	int			secrets;		/* BackupSecrets */
 	int			table;			/* being read; N_TABLES at the end */
 	int			n_sources[N_TABLES];
 	Source		sources[N_TABLES][HISTORY_SEGMENTS];
@@ -260,13 +270,14 @@ open_sources(BackupWriter *writer, int table, Snapshot snapshot)
 }
 
 BackupWriter *
-backup_writer_open(Snapshot snapshot, bool with_history)
+backup_writer_open(Snapshot snapshot, bool with_history, int secrets)
 {
 	BackupWriter *writer = palloc0(sizeof(BackupWriter));
 
 	/* The file's checksum would vouch for whatever the tables hold, and a restore trusts it. */
 	integrity_require(PART_STATE | (with_history ? PART_HISTORY : 0), snapshot,
 					  "save a snapshot of", "Save it on another member.");
+	writer->secrets = secrets;
 	writer->origin.revision = state_machine_position(snapshot).index;
 	writer->origin.cluster_id = read_cluster_id(snapshot);
 	if (with_history)
@@ -347,14 +358,34 @@ begin_record(BackupWriter *writer, int table, StringInfo buf)
 	pq_sendbyte(buf, tables[table].number);
 }
 
+/* Return a record's value as the file is to have it. */
+static Datum
+record_value(const BackupWriter *writer, const char *section, const Datum *values)
+{
+	Bytes		value;
+	RoleRecord *role;
+
+	if (has_words(section))
+		return swap_words(values[CLUSTER_DATA_VALUE]);
+	value = bytes_from_datum(values[CLUSTER_DATA_VALUE]);
+	if (strcmp(section, AUTH_USER_SECTION) == 0 && !(writer->secrets & SECRETS_OF_ETCD_USERS))
+		return bytes_to_datum(auth_user_without_password(value));
+	if (strcmp(section, ACCESS_ROLE_SECTION) != 0 || (writer->secrets & SECRETS_OF_ROLES))
+		return values[CLUSTER_DATA_VALUE];
+	role = role_record_decode(bytes_from_datum(values[CLUSTER_DATA_NAME]), value);
+	if (role == NULL)
+		return bytes_to_datum(bytes_from_string(""));
+	role->verifier = NULL;
+	return bytes_to_datum(role_record_encode(role));
+}
+
 static void
 write_record(BackupWriter *writer, const TupleTableSlot *slot, StringInfo buf)
 {
 	const char *section = writer->table < BACKUP_HISTORY_DATA ? "" :
 		TextDatumGetCString(slot->tts_values[CLUSTER_DATA_SECTION]);
 
-	if (writer->table == BACKUP_USER_DATA &&
-		strncmp(section, CLUSTER_DATA_USER_PREFIX, strlen(CLUSTER_DATA_USER_PREFIX)) != 0)
+	if (writer->table == BACKUP_USER_DATA && !is_in_backups(section))
 		return;
 	if (writer->table == BACKUP_HISTORY_DATA && !cluster_data_is_history(section))
 		return;
@@ -367,7 +398,8 @@ write_record(BackupWriter *writer, const TupleTableSlot *slot, StringInfo buf)
 			pq_sendint32(buf, -1);
 		else
 			write_column(buf, TupleDescAttr(slot->tts_tupleDescriptor, i),
-						 i == CLUSTER_DATA_VALUE && has_words(section) ? swap_words(value) : value);
+						 i == CLUSTER_DATA_VALUE && writer->table >= BACKUP_HISTORY_DATA ?
+						 record_value(writer, section, slot->tts_values) : value);
 	}
 }
 
@@ -597,7 +629,12 @@ check_cluster_data(BackupReader *reader, int table, Datum *values)
 		return true;
 	}
 	if (strcmp(section, ORIGIN_SECTION) != 0)
-		return strncmp(section, CLUSTER_DATA_USER_PREFIX, strlen(CLUSTER_DATA_USER_PREFIX)) == 0;
+	{
+		/* Of an empty store, only access records remain.  They are newer than the file's. */
+		return is_in_backups(section) &&
+			!cluster_data_get(SnapshotSelf, section, bytes_from_datum(values[CLUSTER_DATA_NAME]),
+							  &value);
+	}
 	require(reader, !reader->origin.has_cluster_id && parse_uuid(value, &reader->origin.cluster_id),
 			"The cluster ID is invalid.");
 	reader->origin.has_cluster_id = true;

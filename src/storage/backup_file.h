@@ -42,11 +42,18 @@ typedef struct BackupOrigin
 	KeptHistory history;		/* zero if it has none */
 } BackupOrigin;
 
+/* Which password verifiers a file gets, as bits.  Without them, nobody has a password in it. */
+typedef enum BackupSecrets
+{
+	SECRETS_OF_ETCD_USERS = 1,
+	SECRETS_OF_ROLES = 2
+} BackupSecrets;
+
 /*
  * Begin a file of what a snapshot sees, bypassing row security.  For the history, the caller
  * has called history_hold() before it took the snapshot.  ERROR if the tables are corrupt.
  */
-extern BackupWriter *backup_writer_open(Snapshot snapshot, bool with_history);
+extern BackupWriter *backup_writer_open(Snapshot snapshot, bool with_history, int secrets);
 extern void backup_writer_close(BackupWriter *writer);
 
 /* Append the next chunk of the file; false if it was complete. */

@@ -20,8 +20,10 @@
 #include "storage/state_digest.h"
 #include "storage/table_writer.h"
 #include "utils/builtins.h"
+#include "utils/inval.h"
 
 #define IS_USER_DATA	"pg_catalog.starts_with(section, '" CLUSTER_DATA_USER_PREFIX "')"
+#define IS_ACCESS		"pg_catalog.starts_with(section, '" CLUSTER_DATA_ACCESS_PREFIX "')"
 
 /* The section "keys" tells by which rules the keys and their events were classified. */
 #define HISTORY_PREFIX	"history."
@@ -174,14 +176,18 @@ cluster_data_is_history(const char *section)
 }
 
 void
-cluster_data_forget_cluster(bool keep_history)
+cluster_data_forget_cluster(bool keep_history, bool keep_access)
 {
 	if (!cluster_data_exists())
 		return;
 	SPI_connect();
-	if (SPI_execute(psprintf("DELETE FROM store.cluster_data WHERE NOT " IS_USER_DATA " AND NOT %s",
-							 keep_history ? IS_HISTORY : "false"), false, 0) != SPI_OK_DELETE)
+	if (SPI_execute(psprintf("DELETE FROM store.cluster_data WHERE NOT " IS_USER_DATA
+							 " AND NOT %s AND NOT %s", keep_history ? IS_HISTORY : "false",
+							 keep_access ? IS_ACCESS : "false"), false, 0) != SPI_OK_DELETE)
 		elog(ERROR, "could not delete from store.cluster_data");
 	SPI_finish();
+
+	/* Sessions cache the access records and their generation. */
+	CacheInvalidateRelcacheByRelid(table_oid("cluster_data"));
 	CommandCounterIncrement();
 }

@@ -29,6 +29,12 @@
 #define CLUSTER_DATA_USER_PREFIX	"auth."
 
 /*
+ * These (access_store.h) are in backups and outlive a cluster too.  But a node that has only
+ * such records is empty, so that grants can be made before a restore.
+ */
+#define CLUSTER_DATA_ACCESS_PREFIX	"access."
+
+/*
  * This section follows from the keys (key_quota.h).  It is left out of the digests, because it
  * is written once per batch.
  */
@@ -66,8 +72,8 @@ extern bool cluster_data_has_user_data(void);
 /* Tell whether a section belongs with the rows of the history. */
 extern bool cluster_data_is_history(const char *section);
 
-/* Delete all but the user data and, if kept, the history's.  The caller computes the digest. */
-extern void cluster_data_forget_cluster(bool keep_history);
+/* Delete all but the user data and what is to be kept.  The caller computes the digest. */
+extern void cluster_data_forget_cluster(bool keep_history, bool keep_access);
 
 /* Hash a row as it counts in the state digest. */
 extern uint64 cluster_data_row_digest(const Datum *values, const bool *isnull);

@@ -139,7 +139,7 @@ history_jump_add(uint64 base, const KeptHistory *kept, bool is_lossy)
 	bool		keeps_all = keeps_any && history_jump_limitation() == NULL;
 
 	Assert(kept->start.floor <= kept->last && kept->last < base);
-	cluster_data_forget_cluster(keeps_any);
+	cluster_data_forget_cluster(keeps_any, true);
 	if (keeps_any)
 		jump.before = *kept;
 	else

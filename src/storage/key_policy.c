@@ -13,6 +13,8 @@
 #include "catalog/pg_class.h"
 #include "nodes/nodeFuncs.h"
 #include "rewrite/rowsecurity.h"
+#include "storage/access_cache.h"
+#include "storage/grant_policy.h"
 #include "storage/row_policy.h"
 #include "storage/table_writer.h"
 #include "utils/acl.h"
@@ -187,12 +189,12 @@ key_spans_cover(const List *spans, const KeyRange *range)
 
 /* Tell whether the policies for a command admit all of a span, or any if that is NULL. */
 static bool
-admit(Relation keys, Oid role, char command, const KeySpan *wanted)
+admit(const List *policies, Oid role, char command, const KeySpan *wanted)
 {
 	List	   *permitted = NIL;
 	ListCell   *lc;
 
-	foreach(lc, keys->rd_rsdesc ? keys->rd_rsdesc->policies : NIL)
+	foreach(lc, policies)
 	{
 		RowSecurityPolicy *policy = lfirst(lc);
 		KeySpan   *span;
@@ -224,25 +226,53 @@ key_policy_is_unrestricted(Oid role)
 		check_enable_rls(keys, role, true) != RLS_ENABLED;
 }
 
-bool
-key_policy_admits(Oid role, KeyUse use, const KeyRange *range)
+/*
+ * A replicated grant counts before the access worker has given the role its privileges.  The
+ * table's own policies permit nothing without them.
+ */
+static bool
+admits(Oid role, KeyUse use, const KeyRange *range, HistoryLimit limit)
 {
 	Oid			table = table_oid("keys");
+	bool		has_privilege = pg_class_aclcheck(table, role, needs[use].privilege) == ACLCHECK_OK;
 	bool		admitted = true;
 	KeySpan		wanted;
 	Relation	keys;
+	List	   *policies;
+	ListCell   *lc;
 
-	if (pg_class_aclcheck(table, role, needs[use].privilege) != ACLCHECK_OK)
-		return false;
-	if (check_enable_rls(table, role, true) != RLS_ENABLED)
+	if (has_privilege && check_enable_rls(table, role, true) != RLS_ENABLED)
 		return true;
 	if (range != NULL)
 		wanted = span_of(range);
 	keys = table_open(table, AccessShareLock);
+	policies = list_copy(grant_policies(keys, role, limit));
+	foreach(lc, keys->rd_rsdesc ? keys->rd_rsdesc->policies : NIL)
+	{
+		if (has_privilege || !((RowSecurityPolicy *) lfirst(lc))->permissive)
+			policies = lappend(policies, lfirst(lc));
+	}
 	for (const char *command = needs[use].commands; *command != '\0' && admitted; command++)
-		admitted = admit(keys, role, *command, range == NULL ? NULL : &wanted);
+		admitted = admit(policies, role, *command, range == NULL ? NULL : &wanted);
 	table_close(keys, AccessShareLock);
 	return admitted;
+}
+
+bool
+key_policy_admits(Oid role, KeyUse use, const KeyRange *range)
+{
+	return admits(role, use, range, HISTORY_LIMIT_IGNORE);
+}
+
+int64
+key_policy_history_start(Oid role, const KeyRange *range)
+{
+	int64		start = 0;
+	ListCell   *lc;
+
+	foreach(lc, access_of(role)->grants)
+		start = Max(start, ((const AccessGrant *) lfirst(lc))->history_start);
+	return start == 0 || admits(role, KEY_USE_READ, range, HISTORY_LIMIT_EXCLUDE) ? 0 : start;
 }
 
 static Oid	watched_table = InvalidOid;

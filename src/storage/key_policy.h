@@ -35,6 +35,9 @@ extern bool key_policy_is_unrestricted(Oid role);
  */
 extern bool key_policy_admits(Oid role, KeyUse use, const KeyRange *range);
 
+/* Return the earliest revision at which it may read a range that it can read; 0: any. */
+extern int64 key_policy_history_start(Oid role, const KeyRange *range);
+
 /* Return a counter of this process that grows whenever these answers may have changed. */
 extern uint64 key_policy_changes(void);
 

@@ -22,6 +22,8 @@ enum
 	PB_EXISTS					/* a record that a command writes must not be empty */
 };
 
+#define MIN_RESERVE_BYTES	(1024 * 1024)
+
 typedef struct Account
 {
 	Bytes		prefix;
@@ -37,6 +39,7 @@ typedef struct Account
 	/* during the check of a request */
 	bool		is_planned;
 	KeyUsage	planned;
+	int64		excused;		/* of the planned bytes */
 } Account;
 
 static struct
@@ -403,6 +406,8 @@ exceeds(Account *account)
 	bool		adds_keys = account->planned.keys > 0 && account->limit.keys != NO_LIMIT;
 	bool		adds_bytes = account->planned.bytes > 0 && account->limit.bytes != NO_LIMIT;
 	KeyUsage	after = account->planned;
+	int64		reserve = account->planned.bytes > account->excused ? 0 :
+		Max(account->limit.bytes / 4, MIN_RESERVE_BYTES);
 
 	if (!adds_keys && !adds_bytes)
 		return false;
@@ -411,7 +416,28 @@ exceeds(Account *account)
 	add_usage(&after, account->stored);
 	add_usage(&after, account->growth);
 	return (adds_keys && after.keys > account->limit.keys) ||
-		(adds_bytes && after.bytes > account->limit.bytes);
+		(adds_bytes && after.bytes - reserve > account->limit.bytes);
+}
+
+bool
+key_quota_is_exceeded(Bytes key)
+{
+	for (Account *account = find_account(key); account != NULL; account = account->parent)
+	{
+		if (exceeds(account))
+			return true;
+	}
+	return false;
+}
+
+void
+key_quota_excuse(Bytes key, int64 bytes)
+{
+	for (Account *account = find_account(key); account != NULL; account = account->parent)
+	{
+		Assert(account->is_planned);
+		account->excused += bytes;
+	}
 }
 
 bool
@@ -425,6 +451,7 @@ key_quota_admits_plan(void)
 
 		fits = fits && !exceeds(account);
 		account->planned = (KeyUsage) {0, 0};
+		account->excused = 0;
 		account->is_planned = false;
 	}
 	accounts.n_planned = 0;

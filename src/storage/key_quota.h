@@ -70,4 +70,12 @@ extern bool key_quota_applies(Bytes key);
 extern void key_quota_plan(Bytes key, KeyUsage growth);
 extern bool key_quota_admits_plan(void);
 
+/*
+ * An API server deletes a Pod or a namespace by first adding a deletionTimestamp, which a full
+ * quota must not prevent.  Since command version 4, planned bytes that are excused may therefore
+ * exceed a limit by a quarter of it, or by 1 MB if that is more.
+ */
+extern bool key_quota_is_exceeded(Bytes key);
+extern void key_quota_excuse(Bytes key, int64 bytes);
+
 #endif							/* STORE_KEY_QUOTA_H */

@@ -16,6 +16,7 @@
 #include "storage/key_request.h"
 #include "common/int.h"
 #include "nodes/pg_list.h"
+#include "resource/kubernetes_object.h"
 #include "storage/cluster_data.h"
 #include "storage/frozen_keys.h"
 #include "storage/key_quota.h"
@@ -84,9 +85,20 @@ check_put(KeyStore *store, const PutRequest *request)
 	return exists ? NULL : &ETCD_KEY_NOT_FOUND;
 }
 
+/* Tell whether a put updates an API server's object that is being deleted. */
+static bool
+is_part_of_deletion(const Command *command, const PutRequest *request, const KeyValue *before)
+{
+	KubernetesIdentity object;
+
+	return command != NULL && command->version >= 4 && before->version > 0 &&
+		kubernetes_identify(request->key, request->value, command->version, &object) &&
+		object.is_terminating;
+}
+
 /* Check a put against a pending deletion, and add it to the plan for the quotas. */
 static const EtcdError *
-plan_put(const PutRequest *request, const KeyValue *before)
+plan_put(KeyStore *store, const PutRequest *request, const KeyValue *before)
 {
 	KeyValue	after = {
 		.key = request->key,
@@ -98,6 +110,9 @@ plan_put(const PutRequest *request, const KeyValue *before)
 		large_deletion_freezes_lease(request->lease))
 		return &ETCD_FROZEN;
 	key_quota_plan(request->key, key_growth(before, &after));
+	if (key_quota_is_exceeded(request->key) &&
+		is_part_of_deletion(key_store_command(store), request, before))
+		key_quota_excuse(request->key, key_growth(before, &after).bytes);
 	return NULL;
 }
 
@@ -387,7 +402,7 @@ check_op(KeyStore *store, KeyOp *op, EarlierWrites *earlier)
 			if (op->u.put.prev_kv && measures_first(store))
 				(void) key_store_takes_answer(store, op->u.put.key.length + before.value_size);
 			earlier->puts = lappend(earlier->puts, &op->u.put);
-			return plan_put(&op->u.put, &before);
+			return plan_put(store, &op->u.put, &before);
 		case KEY_OP_DELETE:
 			error = check_delete(store, &op->u.delete, &earlier->n_deleted);
 			if (op->u.delete.prev_kv && measures_first(store))
@@ -463,7 +478,7 @@ request_put(KeyStore *store, Bytes message, StringInfo buf)
 	{
 		KeyValue	before = key_store_peek(store, put.key);
 
-		error = admit(store, plan_put(&put, &before));
+		error = admit(store, plan_put(store, &put, &before));
 	}
 	if (error == NULL)
 		execute_put(store, &put, buf);
@@ -680,6 +695,7 @@ key_request_execute(KeyStore *store, KeyMethod method, Bytes request, StringInfo
 			break;
 		case KEY_AUTH:			/* see apply_keys() */
 		case KEY_SCHEDULE:
+		case KEY_ACCESS:
 			break;
 	}
 	*revision = current_revision(store);

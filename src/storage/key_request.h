@@ -32,6 +32,7 @@ typedef enum KeyMethod
 	KEY_LEASE_EXPIRE = 20,		/* command version 2: revoke one particular grant */
 	KEY_RECORD = 21,			/* command version 2: change store.cluster_data */
 	KEY_SCHEDULE = 22,			/* command version 3: see large_deletion.h */
+	KEY_ACCESS = 23,			/* command version 4: see access_store.h */
 
 	/* never in the log */
 	KEY_RANGE = 0

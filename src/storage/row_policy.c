@@ -22,11 +22,16 @@
 #include "commands/extension.h"
 #include "common/bytes.h"
 #include "common/compat.h"
+#include "ipc/node_status.h"
+#include "ipc/request.h"
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
 #include "nodes/nodeFuncs.h"
 #include "optimizer/optimizer.h"
 #include "rewrite/rowsecurity.h"
+#include "storage/access_cache.h"
+#include "storage/grant_policy.h"
+#include "storage/write_checks.h"
 #include "utils/acl.h"
 #include "utils/array.h"
 #include "utils/builtins.h"
@@ -102,6 +107,15 @@ row_of_facts(Relation rel, const Facts *facts, Bitmapset **columns)
 		}
 	}
 	return ExecStoreVirtualTuple(slot);
+}
+
+/* Return a table's own policies, and those of the current role's replicated grants. */
+static List *
+all_policies(Relation rel)
+{
+	List	   *granted = grant_policies(rel, GetUserId(), HISTORY_LIMIT_IGNORE);
+
+	return list_concat_copy(granted, rel->rd_rsdesc ? rel->rd_rsdesc->policies : NIL);
 }
 
 bool
@@ -278,7 +292,7 @@ admitted(Relation rel, char command, bool new_row, const Facts *facts)
 	ListCell   *lc;
 
 	rows.slot = row_of_facts(rel, facts, &rows.columns);
-	foreach(lc, rel->rd_rsdesc ? rel->rd_rsdesc->policies : NIL)
+	foreach(lc, all_policies(rel))
 	{
 		RowSecurityPolicy *policy = lfirst(lc);
 		Expr	   *condition = policy->qual;
@@ -474,34 +488,53 @@ refuse(const char *what, const ResourceKey *key)
 			 errhint("Policies are made by store.grant_read() and store.grant_write().")));
 }
 
-void
-policy_check_write(const Command *command)
+/* Return NULL, or the verb for what the current role may not do. */
+static const char *
+find_refusal(Oid table, const Command *command)
 {
 	/* an apply creates what is missing, as a put does */
 	CommandOp	op = command->patch_type == PATCH_APPLY ? COMMAND_PUT : command->op;
 	/* and a time to live is a deletion that is asked for beforehand */
 	bool		deletes = op == COMMAND_DELETE || command->has_ttl;
-	const ResourceKey *key = &command->key;
+	Facts		facts = facts_of_key(&command->key);
+	Relation	rel = table_open(table, AccessShareLock);
+	bool		written = may_write(rel, op, &facts);
+	bool		deleted = !deletes || admit(rel, ACL_DELETE_CHR, false, &facts);
+
+	table_close(rel, AccessShareLock);
+	if (!written)
+		return op == COMMAND_CREATE ? "create" : "write";
+	return deleted ? NULL : "delete";
+}
+
+void
+policy_recheck_write(const Command *command)
+{
+	Oid			table = find_table(TABLE_RESOURCES);
+	const char *refused = find_refusal(table, command);
+
+	/* This member may lack a grant that another one has acknowledged. */
+	if (refused != NULL && access_of(GetUserId())->record != NULL && status_copy()->leader != 0 &&
+		access_catch_up())
+		refused = find_refusal(table, command);
+	if (refused != NULL)
+		refuse(refused, &command->key);
+}
+
+void
+policy_check_write(const Command *command)
+{
 	Oid			table;
-	Facts		facts;
-	Relation	rel;
-	bool		written;
-	bool		deleted;
+	int64		generation;
 
 	if (is_unrestricted())
 		return;
 	table = find_table(TABLE_RESOURCES);
 	if (!OidIsValid(table) || !is_restricted(table))
 		return;
-	facts = facts_of_key(key);
-	rel = table_open(table, AccessShareLock);
-	written = may_write(rel, op, &facts);
-	deleted = !deletes || admit(rel, ACL_DELETE_CHR, false, &facts);
-	table_close(rel, AccessShareLock);
-	if (!written)
-		refuse(op == COMMAND_CREATE ? "create" : "write", key);
-	if (!deleted)
-		refuse("delete", key);
+	generation = access_generation();
+	policy_recheck_write(command);
+	write_checks_note(command, generation);
 }
 
 bool
@@ -599,17 +632,26 @@ policy_check_peer(void)
 	peer = right;
 }
 
-bool
-policy_is_admin(void)
+static bool
+is_local_admin(void)
 {
 	Oid			table = find_table(TABLE_STATE);
 
 	return OidIsValid(table) && (!is_restricted(table) || has_mark(table, "admin_", true));
 }
 
+bool
+policy_is_admin(void)
+{
+	return is_local_admin() || access_includes(GetUserId(), GRANT_ADMIN);
+}
+
 void
 policy_check_admin(const char *function)
 {
+	/* A change of the membership is no command, so it cannot carry an access generation. */
+	if (!is_local_admin() && access_includes(GetUserId(), GRANT_ADMIN) && !access_catch_up())
+		request_raise_unavailable("the grants of the role could not be confirmed");
 	if (!policy_is_admin())
 		ereport(ERROR,
 				(errcode(ERRCODE_INSUFFICIENT_PRIVILEGE),
@@ -719,7 +761,7 @@ add_named_scopes(List *scopes, Oid table, Sources source)
 	if (!OidIsValid(table))
 		return scopes;
 	rel = table_open(table, AccessShareLock);
-	foreach(lc, rel->rd_rsdesc ? rel->rd_rsdesc->policies : NIL)
+	foreach(lc, all_policies(rel))
 	{
 		RowSecurityPolicy *policy = lfirst(lc);
 		Scope	   *scope;
@@ -752,7 +794,7 @@ uint64
 policy_catalog_changes(void)
 {
 	watch_catalogs();
-	return catalog_changes;
+	return catalog_changes + access_changes();
 }
 
 bool

@@ -37,6 +37,9 @@ extern bool policy_is_for(const RowSecurityPolicy *policy, char command, Oid rol
 /* Raise an ERROR unless the current role may give this command. */
 extern void policy_check_write(const Command *command);
 
+/* Repeat that for a role under row security, without noting it (write_checks.h). */
+extern void policy_recheck_write(const Command *command);
+
 /* Tell whether policies let the current role delete this resource. */
 extern bool policy_may_delete(const ResourceKey *key);
 

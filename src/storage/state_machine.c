@@ -22,6 +22,7 @@
 #include "common/compat.h"
 #include "resource/hash.h"
 #include "executor/spi.h"
+#include "storage/access_store.h"
 #include "storage/auth_store.h"
 #include "storage/cluster_data.h"
 #include "storage/event_history.h"
@@ -85,6 +86,7 @@ static int	n_marks;
 static uint64 floor_index;		/* of the history */
 static uint64 key_revision;
 static uint64 key_floor;
+static int64 access_generation;	/* 0 until needed */
 
 static TimestampTz first_expiry = DT_NOEND;
 
@@ -100,6 +102,7 @@ begin_with(const AppliedPosition *position)
 	state_digest_start(position->chain, position->digest);
 	key_revision = position->key_revision;
 	key_floor = position->key_floor;
+	access_generation = 0;
 }
 
 static void
@@ -274,6 +277,7 @@ forget_marks(void)
 	marks_table = 0;
 	n_marks = 0;
 	floor_index = key_revision = key_floor = 0;
+	access_generation = 0;
 	state_digest_start(0, 0);
 }
 
@@ -285,12 +289,12 @@ state_machine_forget_applied(void)
 }
 
 void
-state_machine_clear(void)
+state_machine_clear(bool keep_access)
 {
 	/* Wait for the apply worker's batch, and keep it out. */
 	LockRelationOid(table_oid("resources"), ShareRowExclusiveLock);
 	table_truncate("leases");
-	cluster_data_forget_cluster(false);
+	cluster_data_forget_cluster(false, keep_access);
 	state_machine_forget_applied();
 }
 
@@ -624,6 +628,17 @@ state_machine_apply_version(int version)
 		upgrade_keys(version);
 }
 
+/* Tell whether a command was authorized before the last revocation. */
+static bool
+is_access_stale(const Command *command)
+{
+	if (command->access_generation == 0)
+		return false;
+	if (access_generation == 0)
+		access_generation = access_get_generation(SnapshotSelf);
+	return command->access_generation != access_generation;
+}
+
 /* Tell whether a request was authorized by users and roles that have changed since. */
 static bool
 is_authorization_stale(const Command *command)
@@ -651,10 +666,12 @@ apply_keys(const Command *command, uint64 index, Outcome *outcome)
 		key_quota_load(keys);
 	key_store_begin_entry(keys, (int64) index, command);
 	revision = key_store_revision(keys);
-	if (is_authorization_stale(command))
+	if (is_access_stale(command) || is_authorization_stale(command))
 		error = &ETCD_AUTH_CHANGED;
 	else if (command->key_method == KEY_AUTH && command->version >= 2)
 		error = auth_apply(command->key_request, command->time);
+	else if (command->key_method == KEY_ACCESS && command->version >= ACCESS_VERSION)
+		error = access_apply(command->key_request, index);
 	else if (command->key_method == KEY_SCHEDULE && command->version >= 3)
 		error = large_deletion_schedule(keys, index, command->key_request, &answer);
 	else
@@ -662,6 +679,8 @@ apply_keys(const Command *command, uint64 index, Outcome *outcome)
 									&answer, &revision, NULL);
 	if (command->key_method == KEY_AUTH || command->key_method == KEY_RECORD)
 		machine.auth_generation = 0;
+	if (command->key_method == KEY_ACCESS || command->key_method == KEY_RECORD)
+		access_generation = 0;
 	if (error == NULL && key_store_answer_is_cut(keys))
 		error = &ETCD_ANSWER_TOO_LARGE;
 
@@ -783,6 +802,16 @@ state_machine_apply(const Command *command, uint64 index, Outcome *outcome)
 		lease_store_begin_digest();
 	if (command->op == COMMAND_KEYS)
 		upgrade_keys(command->version);
+	else if (is_access_stale(command))
+	{
+		*outcome = (Outcome) {
+			.op = OUTCOME_REFUSED,
+			.sqlstate = ERRCODE_STORE_REAUTHORIZE,
+			.message = "access was revoked after the write was authorized"
+		};
+		applied_digests_outcome(outcome);
+		return;
+	}
 	if (command->op == COMMAND_TXN || command->op == COMMAND_COMPACT ||
 		command->op == COMMAND_KEYS)
 	{

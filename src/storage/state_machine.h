@@ -101,8 +101,11 @@ extern uint64 state_machine_auxiliary_digest(Snapshot snapshot);
 /* Go on at a later index, the rows of which have replaced ours. */
 extern void state_machine_move_to(const AppliedPosition *position);
 
-/* Delete what an empty machine may still hold, and start from the beginning of another log. */
-extern void state_machine_clear(void);
+/*
+ * Delete what an empty machine may still hold, and start from the beginning of another log.
+ * That includes the access records, unless they are to be kept.
+ */
+extern void state_machine_clear(bool keep_access);
 
 /* Forget the applied position, and the history that is retained by kind. */
 extern void state_machine_forget_applied(void);

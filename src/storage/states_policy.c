@@ -22,6 +22,7 @@
 #include "nodes/makefuncs.h"
 #include "rewrite/rewriteManip.h"
 #include "rewrite/rowsecurity.h"
+#include "storage/grant_policy.h"
 #include "storage/table_writer.h"
 #include "utils/acl.h"
 #include "utils/array.h"
@@ -87,6 +88,7 @@ static List *
 policies_of_states(CmdType command, Relation rel, bool permissive)
 {
 	List	   *policies = NIL;
+	List	   *policies_of_events;
 	const char *source = NULL;
 	Relation	events;
 	AttrMap    *map;
@@ -101,7 +103,9 @@ policies_of_states(CmdType command, Relation rel, bool permissive)
 		return NIL;
 	events = table_open(table_oid(source), AccessShareLock);
 	map = map_columns(events, RelationGetRelid(rel));
-	foreach(lc, events->rd_rsdesc ? events->rd_rsdesc->policies : NIL)
+	policies_of_events = permissive ? grant_policies_for_query(events) : NIL;
+	foreach(lc, list_concat(policies_of_events,
+							events->rd_rsdesc ? events->rd_rsdesc->policies : NIL))
 	{
 		RowSecurityPolicy *policy = lfirst(lc);
 

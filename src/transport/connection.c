@@ -67,6 +67,7 @@
 #include "storage/latch.h"
 #include "utils/memutils.h"
 #include "transport/message_stream.h"
+#include "transport/revocation_list.h"
 
 /* Unanswered bytes with which a connection takes no more. */
 #define CONNECTION_QUEUE_SIZE			(4 * 1024 * 1024)
@@ -456,6 +457,7 @@ static void
 connection_poll(Connection *connection)
 {
 	PostgresPollingStatusType status = PQconnectPoll(connection->conn);
+	const char *refusal;
 
 	/* See connection_socket_changed() */
 	connection->socket_changed = true;
@@ -469,6 +471,11 @@ connection_poll(Connection *connection)
 			connection->interest = WL_SOCKET_WRITEABLE;
 			break;
 		case PGRES_POLLING_OK:
+			if ((refusal = revocation_list_check_server(connection->conn)) != NULL)
+			{
+				connection_fail(connection, refusal);
+				break;
+			}
 			connection->state = CONNECTION_PREPARING;
 			if (message_stream_init(&connection->stream, connection->conn))
 				connection_flush(connection);

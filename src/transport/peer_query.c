@@ -31,6 +31,7 @@
 #include "storage/fd.h"
 #include "storage/latch.h"
 #include "utils/wait_event.h"
+#include "transport/revocation_list.h"
 
 /* How often to ask whether the address of a host is known. */
 #define ADDRESS_LOOK_MS	50
@@ -95,6 +96,7 @@ static char *
 session_connect(PeerSession *session, const char *conninfo, const char *purpose,
 				int statement_timeout_ms)
 {
+	const char *refusal;
 	PostgresPollingStatusType status = PGRES_POLLING_WRITING;
 	uint64		deadline = session->start + session->timeout_ms;
 	char	   *name = psprintf("store %s %s", purpose, settings_node_name());
@@ -131,7 +133,8 @@ session_connect(PeerSession *session, const char *conninfo, const char *purpose,
 
 	if (PQsetnonblocking(session->conn, 1) != 0)
 		return libpq_complaint(session);
-	return NULL;
+	refusal = revocation_list_check_server(session->conn);
+	return refusal != NULL ? pstrdup(refusal) : NULL;
 }
 
 static void

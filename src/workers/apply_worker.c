@@ -30,7 +30,10 @@
 
 #include "common/clock.h"
 #include "ipc/damage.h"
+#include "ipc/logins.h"
 #include "protocol/command.h"
+#include "storage/access_store.h"
+#include "workers/access_worker.h"
 #include "workers/deletion_worker.h"
 #include "workers/housekeeping.h"
 #include "storage/event_history.h"
@@ -197,6 +200,10 @@ apply_entry(const LogEntry *entry)
 				if (membership_decode(entry->data, entry->length, &membership) != NULL)
 					break;
 				state_machine_apply_version(membership.version);
+
+				/* The records may have come from a backup before the extension was updated. */
+				if (membership.version >= ACCESS_VERSION && access_worker_has_work())
+					access_invalidate();
 				keep_answer(&membership.request, NULL, entry->index);
 				break;
 			}
@@ -287,6 +294,8 @@ publish(const WatchSet *changes)
 	}
 	if (new_term)
 		status_wake(WORKER_RAFT);
+	if (access_take_change())
+		(void) access_worker_request();
 }
 
 /* Return how many entries make a batch: one, if one could not be read, to take none with it. */
@@ -493,6 +502,8 @@ read_tables(void *arg)
 	key_identity_open();
 	history_open();
 	housekeeping_open();
+	if (access_worker_has_work())
+		(void) access_worker_request();
 	opening->last_event = state_machine_last_event();
 	opening->loss = state_machine_loss(&opening->position, opening->last_event);
 	opening->registered = table_query_number("SELECT 1::pg_catalog.int8 FROM store.resources"

@@ -151,6 +151,8 @@ send_options(void)
 			add_option(&packet, "--tls-min-version=", "TLS1.3");
 		if (store_etcd_client_ca[0] != '\0')
 			add_option(&packet, "--client-ca=", store_etcd_client_ca);
+		if (ssl_crl_file[0] != '\0')
+			add_option(&packet, "--crl=", ssl_crl_file);
 	}
 	if (store_etcd_client_cert_auth)
 		add_option(&packet, "--client-cert-auth", "");

@@ -7,7 +7,7 @@
  * connects to no database, so it can see that store.database does not exist and
  * wait for it, where a worker could only fail.  A worker that ends, for whatever
  * reason, is started again, at most once a second.  The resolver and the copy,
- * etcd, cluster and check workers are started only when they have something to do.
+ * etcd, cluster, check and access workers are started only when they have something to do.
  * The flush worker only saves time, so it runs only while no other lacks a slot.
  *
  * As it waits for nothing, it also looks whether the others get on, and which
@@ -43,6 +43,7 @@
 #include "utils/guc.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
+#include "workers/access_worker.h"
 #include "workers/check_worker.h"
 
 #define RESTART_MS			1000
@@ -68,6 +69,7 @@ static WorkerEntry workers[] = {
 	{WORKER_RESOLVER, "store resolver", "store_resolver_main", NULL, 0},
 	{WORKER_ETCD, "store etcd worker", "store_etcd_main", NULL, 0},
 	{WORKER_CLUSTER, "store cluster worker", "store_cluster_main", NULL, 0},
+	{WORKER_ACCESS, "store access worker", "store_access_main", NULL, 0},
 	{WORKER_DELETION, "store deletion worker", "store_deletion_main", NULL, 0},
 	{WORKER_CHECK, "store check worker", "store_check_main", NULL, 0},
 	{WORKER_FLUSH, "store flush worker", "store_flush_main", NULL, 0}
@@ -193,6 +195,8 @@ is_needed(WorkerEntry *entry, uint64 now)
 		return store_etcd_listen[0] != '\0';
 	if (entry->kind == WORKER_CLUSTER)
 		return standing_joins_by_itself() || is_repair_due(now) || is_check_due(now);
+	if (entry->kind == WORKER_ACCESS)
+		return access_worker_is_due();
 	if (entry->kind == WORKER_CHECK)
 		return check_worker_is_due(now);
 	if (entry->kind == WORKER_DELETION)

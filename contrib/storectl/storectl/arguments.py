@@ -1,9 +1,11 @@
 """Options that commands share."""
 
-from argparse import SUPPRESS, ArgumentParser, Namespace
+import os
+from argparse import SUPPRESS, ArgumentParser, ArgumentTypeError, Namespace
 from collections.abc import Callable
 from pathlib import Path
 
+from storectl.backup.snapshot_file import MAX_PREFIX_BYTES
 from storectl.errors import Exit
 from storectl.output import warn
 
@@ -33,6 +35,14 @@ def origin(text: str) -> str:
     if text not in ("", "sql") and not text.startswith("/"):
         warn(f'origin "{text}" does not match "/{text}"')
     return text.rstrip("/")
+
+
+def tenant_prefix(text: str) -> bytes:
+    """Without the slash, /blue would include the tenant /blue2."""
+    prefix = os.fsencode(text)
+    if not prefix.endswith(b"/") or len(prefix) > MAX_PREFIX_BYTES:
+        raise ArgumentTypeError(f"it must end with a slash, within {MAX_PREFIX_BYTES} bytes")
+    return prefix
 
 
 def warn_of_wide_prefix(prefix: bytes) -> None:

@@ -1,4 +1,4 @@
-# storectl grant can express every call of store.grant_*() and store.revoke_*().
+# storectl grant --local can express every call of store.grant_*() and store.revoke_*().
 
 use strict;
 use warnings;
@@ -38,7 +38,7 @@ for my $grant (@GRANTS)
 
 	for my $verb ('grant', $level eq 'peer' ? () : 'revoke')
 	{
-		my @command = ('grant', 'app', @$options, $verb eq 'revoke' ? '--revoke' : ());
+		my @command = ('grant', 'app', '--local', @$options, $verb eq 'revoke' ? '--revoke' : ());
 		my $call = "store.${verb}_$level(" . join(', ', q{'app'}, $arguments || ()) . ')';
 		my $expected = sql("BEGIN; DO \$\$ BEGIN PERFORM $call; END \$\$; $ACCESS; ROLLBACK");
 
@@ -50,7 +50,8 @@ for my $grant (@GRANTS)
 is_deeply(
 	[ sort keys %covered ],
 	[ sort split /\n/, sql(q{SELECT proname || ' ' || unnest(proargnames) FROM pg_proc
-		WHERE pronamespace = 'store'::regnamespace AND proname ~ '^(grant|revoke)_'}) ],
+		WHERE pronamespace = 'store'::regnamespace AND proname ~ '^(grant|revoke)_'
+			AND proname !~ '_(access|certificate)$'}) ],
 	'the table has every argument of every function');
 
 my $before = sql($ACCESS);
@@ -64,6 +65,8 @@ fails([ qw(grant app), @{ $_->[0] } ], $_->[1], $_->[2], "@{ $_->[0] } is refuse
   [ [qw(peer --member 99)], 1, qr/not a member/ ],
   [ [qw(read-keys --key b --range-end b)], 2, qr/range is empty/ ],
   [ [qw(peer --revoke)], 2, qr/DROP OWNED/ ],
+  [ [qw(backup --local)], 1, qr/cannot be a local grant/ ],
+  [ [qw(read --list)], 2, qr/take no access/ ],
   [ [qw(admin --revoke)], 1, qr/no such grant/ ];
 is(sql($ACCESS), $before, 'a refusal changes nothing');
 
@@ -80,7 +83,7 @@ sql(q{CREATE TABLE granted (); CREATE FUNCTION note() RETURNS event_trigger LANG
 	CREATE CONSTRAINT TRIGGER undo AFTER INSERT ON granted INITIALLY DEFERRED
 		FOR EACH ROW EXECUTE FUNCTION undo();
 	CREATE EVENT TRIGGER note ON ddl_command_end WHEN TAG IN ('GRANT') EXECUTE FUNCTION note()});
-fails([qw(grant app read)], 1, qr/another session changed role/, 'a grant is read back');
+fails([qw(grant app read --local)], 1, qr/another session changed role/, 'a grant is read back');
 sql('DROP EVENT TRIGGER note');
 
 sql(q{ALTER SYSTEM SET store.initial_cluster = 'node=127.0.0.1:} . $node->port
@@ -88,6 +91,6 @@ sql(q{ALTER SYSTEM SET store.initial_cluster = 'node=127.0.0.1:} . $node->port
 $node->reload;
 $node->poll_query_until('postgres', q{SELECT current_setting('store.initial_cluster') ~ 'lost'})
   or die 'the setting was not reloaded';
-fails([qw(grant app read)], 4, qr/not granted on lost/, 'a declared member is missing');
+fails([qw(grant app read --local)], 4, qr/not granted on lost/, 'a declared member is missing');
 
 done_testing();

@@ -14,7 +14,17 @@ my %FUNCTIONS = (
 	(map { $_ => [ 'monitor', '' ] } qw(node_status member_status copy_status health stat_get_raft
 		stat_get_peers stat_get_apply stat_get_requests stat_get_latency stat_get_watch
 		stat_get_disk stat_get_refused stat_get_etcd certificates ask_members quotas member_state
-		integrity_status damage_cases)),
+		integrity_status damage_cases await_access cluster_roles cluster_grants
+		revoked_certificates)),
+	public_key => [ 'monitor', q{repeat('a', 64)} ],
+	(map { $_ => [ 'superuser', q{'other'} ] } qw(put_role drop_role adopt_role revoke_certificate
+		unrevoke_certificate)),
+	(map { $_ => [ 'superuser', q{'role0', 'read'} ] } qw(grant_access revoke_access mark_role)),
+	reserve_role => [ 'superuser', q{'other', 'a'} ], sync_groups => [ 'warned', '' ],
+	set_groups => [ 'superuser', q{'role0', '{read}'} ],
+	retire_role => [ 'superuser', q{'role0', 'a', false} ],
+	sync_role => [ 'superuser', q{'other', 'a', 'password', '{}'} ],
+	sync_login => [ 'superuser', q{'role0', 'a', 'password', true} ],
 	check_members => [ 'monitor', '', 'partly' ],
 	compare_members => [ 'monitor', q{'[]'}, 'partly' ],
 	compact => [ 'admin', '1' ], leave => [ 'admin', '' ],

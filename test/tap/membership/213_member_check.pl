@@ -39,31 +39,22 @@ my $three = $cluster->add_server('node3', steady => 1);
 $cluster->start_endpoint($three);
 my (undef, $notices) =
   StoreCluster::sqlstate($three, "SELECT store.join('@{[$cluster->address($one)]}')");
-like($notices, qr/not ready: .*role "app" lacks policy write_/, 'join() warns');
-is(sql($three, 'SELECT status FROM store.health()'), 'CRITICAL', 'the new member is not ready');
-ok(StoreCluster::poll('the log', sub { slurp_file($three->logfile) =~ /etcd.*role "app" lacks/ }),
-	'its etcd endpoint logs why');
-isnt(($cluster->http($three, '/readyz'))[0], 200, 'and fails the readiness probe');
+like($notices, qr/local grants differ/, 'join() warns');
+StoreCluster::has_problem($three, 'grants_differ', 'the new member lacks a grant',
+	objects => 'app', health => 'WARNING');
+ok($cluster->wait_ready($three), 'which does not close its endpoint to other clients');
 
 sql($three, q{CREATE ROLE app LOGIN PASSWORD 'secret' ROLE endpoint;
 	SELECT store.grant_keys('app', 'write')});
-ok($cluster->wait_ready($three), 'the endpoint needs only the grants on keys');
-$three->restart;
-$three->reload;
-StoreCluster::has_problem($three, 'grants_missing', 'SQL grants count, also after a restart',
-	objects => 'reader', health => 'CRITICAL');
 sql($_, $reader) for $two, $three;
 $three->reload;
-StoreCluster::becomes_healthy($three, 'with all grants it is ready');
+StoreCluster::becomes_healthy($three, 'with all grants it is healthy');
 
 sql($two, q{SELECT store.revoke_read('reader')});
-$two->reload;
-StoreCluster::has_problem($two, 'grants_missing', 'old members need what the majority has',
-	objects => 'reader', health => 'CRITICAL');
-like(findings($one), qr/^WARNING.* on member "node2"/, 'which warns about it');
+like(findings($one), qr/^WARNING.* on member "node2"/, 'the others warn of a revocation');
 sql($_, q{SELECT store.grant_read('reader', kind => 'Pod')}) for $one, $two;
 sql($_, q{SELECT store.grant_read('reader', kind => 'Job')}) for $two, $three;
-like(findings($two), qr/\A(?:WARNING.*\n?){3}\z/, 'if every member lacks a grant, all stay ready');
+like(findings($two), qr/\A(?:WARNING.*\n?){3}\z/, 'each difference is a finding');
 $cluster->sql_everywhere('DROP OWNED BY reader');
 
 sql($two, 'ALTER ROLE app PASSWORD NULL');

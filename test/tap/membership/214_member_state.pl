@@ -133,7 +133,7 @@ sql($three, 'DROP EXTENSION store; CREATE EXTENSION store');
 becomes($three, 'unjoined CRITICAL', 'unjoined {} {}', 'join_required {} {}');
 sql($_, q{CREATE ROLE app; SELECT store.grant_read('app')}) for $one, $two;
 $cluster->join_node($three, $one);
-becomes($three, 'active CRITICAL', 'grants_missing {node3,node1} {app}');
+becomes($three, 'active WARNING', 'grants_differ {node3,node1} {app}');
 
 $three->stop;
 becomes($two, 'active WARNING', 'member_unreachable {node3} {}');

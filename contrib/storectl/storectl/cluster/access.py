@@ -47,6 +47,7 @@ SETTINGS = r"""
                 FROM regexp_matches(value, '"((?:[^"]|"")*)"|([^\s,"][^\s,]*)', 'g') AS item
                 WHERE setting = 'temp_tablespaces'), quote_literal(value)) AS literals
     WHERE r.rolname IN (SELECT name FROM store.export_access() WHERE kind = 'setting')
+        AND setting <> 'store.cluster_role'
         AND setdatabase IN (0, (SELECT oid FROM pg_database WHERE datname = current_database()))
     ORDER BY 2, setdatabase, ordinality
 """
@@ -100,7 +101,10 @@ def check_role_clashes(target: Session, wanted: list[Row], confirm: Callable[[st
     names = {row["name"] for row in wanted if row["kind"] == "role"}
     if target.has_extension():
         names -= {row["name"] for row in export(target).rows}
-    query = "SELECT string_agg(rolname, ', ') FROM pg_roles WHERE rolname = ANY (%s)"
+    query = """
+        SELECT string_agg(rolname, ', ') FROM pg_roles WHERE rolname = ANY (%s) AND NOT EXISTS (
+            SELECT FROM unnest(rolconfig) AS item WHERE item ^@ 'store.cluster_role=')
+    """
     if clashes := target.value(query, list(names)):
         confirm(f"These existing roles get the cluster's passwords and grants: {clashes}.")
 
@@ -119,7 +123,7 @@ def warn_of_drift(source: Session, others: Iterable[Session]) -> None:
                     f'grants and password hashes are copied from "{state_of(source).name}",'
                     f' but differ on "{state_of(other).name}" for: {roles}\n'
                     "Repeat the grant, revocation or password change that a member missed. Until"
-                    " then, revoked access can return, and a new member may not become ready."
+                    " then, revoked access can return."
                 )
         except psycopg2.Error as error:
             warn(f"could not compare the members' grants: {describe(error)}")

@@ -15,7 +15,7 @@ from psycopg2.extensions import make_dsn, parse_dsn
 
 from storectl.cluster.discovery import Node, Probe
 from storectl.cluster.member_list import SEED, Address
-from storectl.cluster.member_state import DAMAGED, FORKED, GRANTS_DIFFER, MemberState, Phase
+from storectl.cluster.member_state import DAMAGED, FORKED, MemberState, Phase
 from storectl.cluster.operations import Operation
 from storectl.cluster.ping import Cause
 from storectl.cluster.survey import Survey
@@ -505,7 +505,7 @@ class Diagnosis:
 
     def grants(self) -> Iterator[Finding]:
         for node in self.peers:
-            problem = node.state.problem(*GRANTS_DIFFER)
+            problem = node.state.problem("grants_differ")
             if problem and self.members.keys() >= {*problem.members}:
                 lacking, holding = problem.members
                 # Only the operator knows whether a grant or a revocation was missed.

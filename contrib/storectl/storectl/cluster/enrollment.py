@@ -12,11 +12,12 @@ from contextlib import closing
 import psycopg2
 from psycopg2.sql import SQL, Identifier
 
+from storectl.access import replicated
 from storectl.bundle import ADMIN_ROLE, CERTIFICATE_GROUP, PASSWORD_GROUP, PEER_ROLE, Bundle
 from storectl.cluster import access, member_list
 from storectl.cluster.discovery import Node, Probe
 from storectl.cluster.member_list import Address
-from storectl.cluster.member_state import GRANTS_DIFFER, Phase, settled_state_of, state_of
+from storectl.cluster.member_state import Phase, settled_state_of, state_of
 from storectl.cluster.survey import Survey
 from storectl.cluster_id import succeeds
 from storectl.database import Login, Session, describe
@@ -43,8 +44,6 @@ def not_ready(session: Session) -> str | None:
         raise CommandError(state.message, hint)
     if state.health != "CRITICAL" and state.is_voter:
         return None
-    if state.problem(*GRANTS_DIFFER):
-        return f"{state.message}; first repeat the grant or revocation that a member missed"
     copying = session.value(
         "SELECT 'receiving a snapshot, ' || pg_size_pretty(bytes_done) || ' so far'"
         " FROM store.progress_copy WHERE direction = 'receiving'"
@@ -193,6 +192,8 @@ class Enrollment:
             self.learn_members()
             if self.needs_access and self.donor:
                 return "copying roles and grants"
+            if replicated.has_records(self.session):
+                self.session.rows("SELECT store.await_access()")
             return self.endpoint_obstacle()
         except psycopg2.Error as error:
             # Joining truncates the store's tables under our statements, and a donor may fail.

@@ -15,7 +15,6 @@ QUERY = """
     FROM store.status s, store.health() h, store.member_state() m
 """
 FORKED = ("log_forked", "history_forked")
-GRANTS_DIFFER = ("grants_missing", "grants_differ")
 DAMAGED = ("data_damaged", "log_damaged")
 
 

@@ -11,7 +11,9 @@ import psycopg2
 from cryptography import x509
 from psycopg2.extensions import parse_dsn
 
+from storectl.access import replicated, revocation
 from storectl.bundle import ADMIN_ROLE, PEER_ROLE, Member
+from storectl.cluster import client_list
 from storectl.cluster.survey import Survey
 from storectl.database import Login, Session, describe
 from storectl.errors import CommandError
@@ -54,10 +56,31 @@ class RotationChecks:
             else:
                 warn(f"{member.name}: {survey.probes[address].reason}")
                 self.unreachable.append(member.name)
+        self.can_revoke = bool(self.sessions) and all(
+            replicated.is_available(session) for session in self.sessions.values()
+        )
+        # After a rotation back to an earlier CA, the members must not refuse that.
+        if self.can_revoke:
+            session = next(iter(self.sessions.values()))
+            keys = revocation.revoked_keys(session) & self.new_keys()
+            revocation.unrevoke(session, rotation.directory, keys)
+            replicated.settle(self.sessions.values() if keys else [])
         actual = {row["name"] for session in self.sessions.values() for row in session.members()}
         if unlisted := ", ".join(sorted(actual - {member.name for member in self.admin.members})):
             hint = 'Add each with "storectl certs NAME=HOST", and run "storectl init" there.'
             raise CommandError(f"{rotation.directory} lacks these members: {unlisted}", hint)
+
+    def new_keys(self) -> set[str]:
+        return set(map(revocation.key_of, pem.read_certificates(self.rotation.state / "new.crt")))
+
+    def old_keys(self) -> set[str]:
+        """A root that both CAs share stays."""
+        old = pem.read_certificates(self.rotation.state / "old.crt")
+        return set(map(revocation.key_of, old)) - self.new_keys()
+
+    def serves_etcd(self, member: Member) -> bool:
+        listen = self.sessions[member].value("SHOW store.etcd_listen")
+        return f":{member.etcd_port}" in listen and "http://" not in listen
 
     def refusals(self, member: Member, trust: bytes, identity: Identity) -> dict[str, str | None]:
         """Open a connection to each TLS port, and return the errors."""
@@ -72,8 +95,7 @@ class RotationChecks:
                 Session(self.sessions[member].parameters | files).connection.close()
             except psycopg2.OperationalError as error:
                 errors["PostgreSQL"] = describe(error)
-        listen = self.sessions[member].value("SHOW store.etcd_listen")
-        if f":{member.etcd_port}" in listen and "http://" not in listen:
+        if self.serves_etcd(member):
             tls = client_context(trust, identity)
             address = (member.host, member.etcd_port)
             client = http.client.HTTPSConnection(*address, timeout=10, context=tls)
@@ -121,6 +143,44 @@ class RotationChecks:
         while (reason := self.connection_obstacle(member)) and time.monotonic() < deadline:
             time.sleep(0.25)
         return reason
+
+    def etcd_clients(self) -> list[client_list.Client]:
+        clients = []
+        for member in filter(self.serves_etcd, self.sessions):
+            try:
+                found = client_list.of_member(self.admin, member)
+            except OSError as error:
+                message = f'could not list the etcd clients of member "{member.name}": {error}'
+                raise CommandError(message, "Repeat the command, or use --allow-cutoff.") from None
+            if found is None:
+                warn(f'member "{member.name}" is too old to tell who its etcd clients are')
+            clients += found or []
+        return clients
+
+    def check_etcd_clients(self, *, is_forced: bool) -> None:
+        """TLS does not show which CAs a client trusts, so its connection's age has to."""
+        if is_forced:
+            return
+        if self.rotation.step == "trust":
+            age = time.time() - (self.rotation.state / "step").stat().st_mtime
+            late = [client for client in self.etcd_clients() if client.age > age]
+            problem = 'were started before the step "trust", and would not trust the members'
+        else:
+            old = self.old_keys()
+            late = [c for c in self.etcd_clients() if any(key in c.keys for key in old)]
+            problem = "still use a certificate of the old CA"
+        if late:
+            raise CommandError(
+                f"these etcd clients {problem}: {client_list.describe(late)}",
+                "Give each its directory and restart it. Then repeat this command.",
+            )
+
+    def revoke_old_authority(self) -> None:
+        """A member that is set up from an outdated directory would trust it again."""
+        if self.can_revoke:
+            session, reason = next(iter(self.sessions.values())), "the CA was rotated"
+            revocation.revoke(session, self.rotation.directory, sorted(self.old_keys()), reason)
+            replicated.settle(self.sessions.values())
 
     def current_serials(self) -> list[int]:
         """pg_stat_ssl truncates issuers, and two CAs may have one name.  Serials are random."""

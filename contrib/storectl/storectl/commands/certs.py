@@ -3,6 +3,7 @@
   storectl certs a=10.0.0.1 b=10.0.0.2 c=10.0.0.3
   storectl certs --client kube
   storectl certs --renew
+  storectl certs --revoke kube
 
 Each member and client gets a directory of its own.  Copy a member's directory
 to its machine and run "storectl init" on it, also after a renewal.  The "admin"
@@ -10,25 +11,42 @@ directory logs in as a superuser; keep it and ca.key off the members.
 Valid certificates are kept unless --renew is given or their hosts change.
 To use your own CA, first put it into the directory as ca.crt and ca.key.
 
+--revoke makes all members refuse a key, and ends its connections.  Name the
+directory of a client or member, or a certificate file.  A directory that is
+still listed gets a new key and certificate.
+
 --rotate-ca replaces the CA without downtime, in the steps trust, reissue, drop
-and finish.  Each is safe to repeat, checks that the running members have
-installed the previous one, and says what to do next.
+and finish.  Each is safe to repeat, checks that the running members and their
+etcd clients have taken up the previous one, and says what to do next.
 """
 
 from argparse import ArgumentParser, Namespace
 from pathlib import Path
 
 from storectl import arguments
-from storectl.bundle import MEMBER_SYNTAX, Member, check_host
+from storectl.access import replicated, revocation
+from storectl.bundle import DESCRIPTION, MEMBER_SYNTAX, NAME, Bundle, Member, check_host
+from storectl.cluster import client_list
 from storectl.cluster.rotation_checks import RotationChecks
+from storectl.cluster.survey import Survey
+from storectl.database import Login, Session
 from storectl.errors import CommandError, Exit
+from storectl.files import write_file
 from storectl.output import Table, report
 from storectl.pki import pem
-from storectl.pki.issuing import Request, certificates_of, issue
+from storectl.pki.issuing import Request, certificates_of, check, issue
 from storectl.pki.rotation import RETIRED, STEPS, Rotation, command
 
 MAX_DAYS = 36500
+PREVIOUS = "previous.crt"
 INSTALL = 'Copy the directory of each member to it, and run "storectl init" there.'
+ALONE = "--revoke changes nothing else"
+# kube-apiserver reads the CA only when it starts, and a connection keeps its certificate.
+RESTARTS = {
+    "trust": "Give each client its directory, and restart it, so that it trusts the new CA.",
+    "reissue": "Give each client its directory, and restart it, so that it uses the new files.",
+    "drop": "Give each client its directory. It can keep running.",
+}
 OUTCOMES = {
     "trust": "All directories trust the old and the new CA.",
     "reissue": "All directories have certificates of the new CA.",
@@ -46,11 +64,13 @@ def configure(parser: ArgumentParser) -> None:
     add("--database", help="database that holds the store (default: postgres)")
     add("--days", type=int, default=Request.days, help="validity (default: %(default)s)")
     add("--renew", action="store_true", help="reissue all certificates")
+    add("--revoke", metavar="NAME|FILE", help="revoke the key of a directory or a certificate")
     add = parser.add_argument_group("CA rotation").add_argument
     add("--rotate-ca", choices=(*STEPS, "cancel"), help="the step to take")
     add("--ca-cert", type=Path, metavar="FILE", help="new CA, with its chain (default: generated)")
     add("--ca-key", type=Path, metavar="FILE", help="key of the new CA")
     add("--allow-partial", action="store_true", help="proceed although members are unreachable")
+    add("--allow-cutoff", action="store_true", help="proceed although etcd clients may be cut off")
     arguments.define(parser, run, connects=False)
 
 
@@ -60,6 +80,8 @@ def check_options(options: Namespace) -> None:
         (options.rotate_ca and (any(changes) or options.renew), "--rotate-ca changes nothing else"),
         (bool(options.ca_cert) != bool(options.ca_key), "--ca-cert and --ca-key need each other"),
         (options.ca_cert and options.rotate_ca != "trust", '--ca-cert needs "--rotate-ca trust"'),
+        (options.allow_cutoff and not options.rotate_ca, "--allow-cutoff needs --rotate-ca"),
+        (options.revoke and (any(changes) or options.rotate_ca or options.renew), ALONE),
         (options.allow_partial and not options.rotate_ca, "--allow-partial needs --rotate-ca"),
     ):
         if is_wrong:
@@ -79,8 +101,10 @@ def advance(rotation: Rotation, options: Namespace) -> list[str]:
             Exit.UNAVAILABLE,
         )
     if options.rotate_ca == "finish":
+        checks.revoke_old_authority()
         checks.end_old_sessions()
     else:
+        checks.check_etcd_clients(is_forced=options.allow_cutoff)
         if options.rotate_ca == "drop":
             checks.warn_of_old_clients()
         rotation.enter(options.rotate_ca)
@@ -126,12 +150,72 @@ def rotate(options: Namespace) -> Exit:
     step = rotation.step
     next_step = step and STEPS[STEPS.index(step) + 1]
     if step and next_step:
-        text = (
-            f"{OUTCOMES[step]}\n{INSTALL}\n"
-            f"Give each client its directory, and then run {command(next_step)}."
-        )
+        clients = [] if step == "drop" else client_list.connected(rotation.admin)
+        text = f"{OUTCOMES[step]}\n{INSTALL}\n{RESTARTS[step]}\n"
+        if clients:
+            text += f"These etcd clients are connected: {client_list.describe(clients)}\n"
+        text += f"Then run {command(next_step)}."
     report(options, {"next": next_step, "unreachable": skipped}, str(text))
     return Exit.DEGRADED if skipped else Exit.OK
+
+
+def replace_admin(directory: Path, request: Request) -> None:
+    """The old key stays in a file until it is revoked, so that a repetition finds it."""
+    previous = directory / PREVIOUS
+    if not previous.exists():
+        write_file(previous, (directory / "client.crt").read_bytes(), 0o644)
+    if revocation.keys_in(directory) == [revocation.key_of(pem.read_certificates(previous)[0])]:
+        revocation.delete_credentials(directory)
+    issue(request)
+
+
+def revoke(options: Namespace) -> Exit:
+    name, authority = options.revoke, options.dir
+    directory, request = authority / name, Request(authority, days=options.days)
+    is_named = NAME.fullmatch(name) and directory.is_dir()
+    is_listed = is_named and (directory / DESCRIPTION).exists()
+    is_admin = is_listed and name == "admin"
+    if not (is_named or Path(name).is_file()):
+        raise CommandError(f'"{name}" is neither a directory in {authority} nor a file')
+    if is_listed:
+        check(request)
+    if is_admin and (directory / PREVIOUS).exists():
+        replace_admin(directory, request)
+    login = Login.certified(Bundle.load(authority / "admin"))
+    survey = Survey.take(login)
+    node = max(survey.nodes, key=lambda n: (n.name != name, survey.preference_for(n)), default=None)
+    node = node or survey.entry()
+    session, reason = node.session, f'"storectl certs --revoke {name}"'[:1000]
+    replicated.require(session, "--revoke")
+    others = [each for member, each in survey.members_of(node)[0].items() if member != name]
+    if is_admin:
+        replace_admin(directory, request)
+        # The sessions above have the old key.
+        session, *others = (Session(each.parameters) for each in (session, *others))
+        keys = [revocation.key_of(pem.read_certificates(directory / PREVIOUS)[0])]
+    elif is_named:
+        keys = revocation.keys_in(directory)
+    else:
+        keys = [revocation.key_of(pem.read_certificates(Path(name))[0])]
+    if is_named and (record := replicated.find_role(session, name)) and record["public_key"]:
+        hint = f'Use "storectl tenant add {name} --new-key", or "storectl tenant delete {name}".'
+        raise CommandError(f'role "{name}" accepts only this key', hint)
+    revocation.revoke(session, authority, keys, reason)
+    replicated.settle(others)
+    if is_admin:
+        (directory / PREVIOUS).unlink()
+    elif is_named:
+        revocation.delete_credentials(directory)
+    text = "All members refuse the key."
+    if is_listed:
+        issue(request)
+        is_member = (directory / "server.crt").exists()
+        step = (
+            'Run "storectl init" with it on that member.' if is_member else "Give it to its user."
+        )
+        text += f"\n{directory} has a new one. {step}"
+    report(options, {"revoked": keys}, text)
+    return Exit.OK
 
 
 def run(options: Namespace) -> Exit:
@@ -140,6 +224,8 @@ def run(options: Namespace) -> Exit:
     check_options(options)
     if options.rotate_ca:
         return rotate(options)
+    if options.revoke:
+        return revoke(options)
     for host in options.san:
         check_host(host)
     request = Request(

@@ -1,36 +1,49 @@
-"""Grant or revoke access for a PostgreSQL role, on all members.
+"""Grant, revoke or list the access of PostgreSQL roles.
 
   storectl grant kube write-keys --prefix /registry/ --create
   storectl grant deployer write -n shop --password-stdin <password.txt
   storectl grant deployer write -n shop --revoke
   storectl grant auditor read --any-origin
+  storectl grant nightly backup --create
   storectl grant app read-keys --hex --key 00ff --from-key
+  storectl grant --list
+  storectl grant deployer --drop
+  storectl grant --replicate
 
 "read" and "write" apply to objects, and exclude Secrets unless --kind names
 them.  "read" covers SQL resources, or the objects of API servers with --origin
 or --any-origin.  "read-keys" and "write-keys" apply to etcd keys.  A role from
 --create logs in with the certificate from "storectl certs --client ROLE".
 "admin" includes "monitor", "write" and "read --any-origin", and revoking it
-revokes those too.  The command needs a superuser, and is safe to repeat.
+revokes those too.  "backup" reads everything, and changes nothing.
+
+The cluster replicates these roles and grants, so a majority of the members is
+enough, and backups include them.  Local grants are instead made on each member:
+"peer", those with --local, and all while a member runs release 0.3.
+--replicate converts the local grants.  Changes need a superuser, and are safe
+to repeat.
 """
 
+import base64
 import getpass
+import hashlib
+import hmac
 import os
+import re
 import sys
 from argparse import ArgumentParser, Namespace
 
-import psycopg2
-from psycopg2.errorcodes import UNDEFINED_OBJECT
 from psycopg2.extensions import encrypt_password
-from psycopg2.sql import SQL, Identifier, Literal
 
 from storectl import arguments
-from storectl.bundle import CERTIFICATE_GROUP, PASSWORD_GROUP
+from storectl.access import conversion, local, replicated
+from storectl.access.local import DROP_OWNED
+from storectl.access.scope import OF_KEYS, Grant, end_of_prefix, shown
 from storectl.cluster import member_list
 from storectl.cluster.survey import Survey
-from storectl.database import Login, Session, describe
-from storectl.errors import CommandError, Exit
-from storectl.output import report, warn
+from storectl.database import Login, Session, connect
+from storectl.errors import SUPERUSER_HINT, CommandError, Exit
+from storectl.output import Table, confirm, progress, report, warn
 
 # The options that each kind of access accepts, named like the arguments of its SQL function.
 SCOPES = {
@@ -40,29 +53,25 @@ SCOPES = {
     "write-keys": ("key", "range_end"),
     "monitor": (),
     "admin": (),
+    "backup": (),
     "peer": ("member",),
 }
 # Options that modify an argument.
 MODIFIERS = {"any_origin": "origin", "from_key": "range_end", "hex": "key"}
-DROP_OWNED = 'Run DROP OWNED BY on one member, then "storectl member sync".'
 
-# All that the grant functions and create_role() change for a role, in any version.
-HOLDINGS = """
-    WITH r AS (SELECT * FROM pg_roles WHERE oid = to_regrole(quote_ident(%s)))
-    SELECT concat_ws(' ', 'policy', polrelid, polname) AS item
-    FROM pg_policy, r WHERE r.oid = ANY (polroles)
-    UNION SELECT concat_ws(' ', 'privilege', classid, objid) FROM pg_shdepend, r
-    WHERE (refobjid, deptype) = (r.oid, 'a')
-        AND dbid = (SELECT oid FROM pg_database WHERE datname = current_database())
-    UNION SELECT 'group ' || roleid FROM pg_auth_members, r WHERE member = r.oid
-    UNION SELECT 'setting ' || unnest(setconfig) FROM pg_db_role_setting, r WHERE setrole = r.oid
+# Has a range been emptied since a revision?  Without the history, that cannot be ruled out.
+WAS_EMPTIED = """
+    WITH scope AS (SELECT %s::bytea AS low, nullif(%s::bytea, '\\x00') AS high)
+    SELECT NOT EXISTS (SELECT FROM store.keys WHERE key >= low AND (key < high OR high IS NULL))
+        AND (compacted_revision > %s OR EXISTS (
+            SELECT FROM store.key_history WHERE key >= low AND (key < high OR high IS NULL)))
+    FROM scope, store.status
 """
 
 
 def configure(parser: ArgumentParser) -> None:
     add = parser.add_argument
-    add("role", help="name of the role")
-    add("access", choices=SCOPES)
+    add("words", nargs="*", metavar="ROLE ACCESS", help=f"ACCESS is one of: {', '.join(SCOPES)}")
     add("--api-group", help='only this API group; "" is the core group')
     add("--kind", help="only this kind")
     add("-n", "--namespace", help='only this namespace; "" means cluster-scoped objects')
@@ -76,12 +85,18 @@ def configure(parser: ArgumentParser) -> None:
     end("--from-key", action="store_true", help="all keys from --key on")
     add("--hex", action="store_true", help="--key and --range-end are in hexadecimal")
     add("--member", help='with "peer": the name or node ID of the only member to use the role')
-    add("--allow-partial", action="store_true", help="proceed although members are unreachable")
+    add("--local", action="store_true", help="grant on each member, without replication")
+    add("--allow-partial", action="store_true", help="skip unreachable members of a local change")
+    text = "with --replicate: leave the login of this role to each server"
+    add("--keep-login", action="append", default=[], metavar="ROLE", help=text)
     one_of = parser.add_mutually_exclusive_group().add_argument
     one_of("--create", action="store_true", help="create the role, for login by certificate")
     one_of("--password-stdin", action="store_true", help="create the role, or set its password")
     one_of("--revoke", action="store_true", help="take back the grant with the same options")
-    arguments.define(parser, run)
+    one_of("--list", action="store_true", help="show the grants of all roles, or of one")
+    one_of("--drop", action="store_true", help="revoke all replicated grants, and drop the role")
+    one_of("--replicate", action="store_true", help="turn the local grants into replicated ones")
+    arguments.define(parser, run, confirms=True)
 
 
 def from_hex(text: bytes) -> bytes:
@@ -138,123 +153,290 @@ def expected_members(session: Session) -> set[str]:
     }
 
 
-def holdings(session: Session, role: str) -> set[str]:
-    return {row["item"] for row in session.rows(HOLDINGS, role)}
-
-
-def check_function(session: Session, member: str, function: str) -> None:
-    query = "SELECT true FROM pg_proc WHERE pronamespace = 'store'::regnamespace AND proname = %s"
-    if not session.value(query, function):
-        raise CommandError(
-            f'member "{member}" has version {session.version()} of the extension,'
-            f" which lacks store.{function}(); nothing was changed",
-            f"Update it with ALTER EXTENSION, or revoke all of the role's grants. {DROP_OWNED}",
-        )
-
-
-def read_verifier(session: Session, role: str) -> str:
-    """Hash the password here, so that no server sees it and all get the same verifier."""
+def read_password() -> str:
     password = getpass.getpass() if sys.stdin.isatty() else sys.stdin.readline().rstrip("\r\n")
     if not password:
         raise CommandError("the password is empty", code=Exit.USAGE)
+    return password
+
+
+def make_verifier(session: Session, role: str, password: str) -> str:
+    """Hash the password here, so that no server sees it and all get the same verifier."""
     return str(encrypt_password(password, role, session.connection, "scram-sha-256"))
 
 
-def has_role(session: Session, name: str) -> bool:
-    return session.value("SELECT to_regrole(quote_ident(%s))", name) is not None
+def has_password(session: Session, role: str, password: str) -> bool:
+    """A new verifier would end the role's sessions, which a repeated command must not do."""
+    verifier = session.value("SELECT rolpassword FROM pg_authid WHERE rolname = %s", role)
+    match = re.fullmatch(r"SCRAM-SHA-256\$(\d+):([^$]+)\$[^:]+:(.+)", verifier or "")
+    if match is None:
+        return False
+    salt = base64.b64decode(match[2])
+    salted = hashlib.pbkdf2_hmac("sha256", os.fsencode(password), salt, int(match[1]))
+    return base64.b64decode(match[3]) == hmac.digest(salted, b"Server Key", "sha256")
 
 
-def create_role(session: Session, name: str, verifier: str | None) -> None:
-    role = Identifier(name)
-    if not has_role(session, name):
-        session.rows(SQL("CREATE ROLE {} LOGIN").format(role))
-    if verifier:
-        session.rows(SQL("ALTER ROLE {} PASSWORD {}").format(role, Literal(verifier)))
-    group = PASSWORD_GROUP if verifier else CERTIFICATE_GROUP
-    if has_role(session, group):
-        session.rows(SQL("GRANT {} TO {}").format(Identifier(group), role))
+class Members:
+    """The members that a change can reach."""
+
+    def __init__(self, options: Namespace) -> None:
+        self.options = options
+        self.survey = Survey.take(Login.of(options))
+        node = self.survey.entry()
+        self.entry = node.session
+        self.survey.check_unfinished()
+        if not node.state.is_active:
+            raise CommandError("this node is not an active member", code=Exit.UNAVAILABLE)
+        self.sessions, self.unreachable = self.survey.members_of(node)
+
+    def check_all_reachable(self) -> None:
+        if self.unreachable and not self.options.allow_partial:
+            hint = "Nothing was changed. Use --allow-partial to change the other members."
+            message = f"could not connect to {', '.join(self.unreachable)}"
+            raise CommandError(message, hint, Exit.UNAVAILABLE)
+
+    def missing(self) -> list[str]:
+        """Ask last, because a member that joined meanwhile may have copied the previous grants."""
+        expected = set().union(*map(expected_members, self.sessions.values()))
+        expected.update(*(operation.members for operation in self.survey.unfinished))
+        return sorted(expected - {*self.sessions, *self.unreachable})
+
+    def conclude_local(self, verb: str, done: list[str]) -> Exit:
+        missing, unreachable = self.missing(), self.unreachable
+        result = {verb: done, "unreachable": unreachable, "missing": missing}
+        report(self.options, result, f"{verb} on {', '.join(done)}")
+        if missing:
+            hint = (
+                f'Run "storectl init" or "storectl member remove" for {", ".join(missing)},'
+                " which the cluster lacked, and repeat the command."
+            )
+            if self.survey.unfinished:
+                hint = f"{self.survey.unfinished[0].advice} Then repeat this command."
+            message = f"not {verb} on {', '.join(unreachable + missing)}"
+            raise CommandError(message, hint, Exit.DEGRADED)
+        if unreachable:
+            hint = "Repeat the command when all members are running."
+            raise CommandError(f"not {verb} on {', '.join(unreachable)}", hint, Exit.DEGRADED)
+        return Exit.OK
+
+    def conclude(self, verb: str) -> Exit:
+        replicated.settle(self.sessions.values(), self.options.role)
+        result = {verb: list(self.sessions), "unreachable": self.unreachable, "missing": []}
+        text = f"{verb} on {', '.join(self.sessions)}"
+        if self.unreachable:
+            text += f"; {', '.join(self.unreachable)} will follow before serving clients again"
+        report(self.options, result, text)
+        return Exit.OK
 
 
-def warn_of_missing_password(sessions: dict[str, Session], role: str) -> None:
-    """Hashes are not compared, because their salts can differ."""
-    query = "SELECT rolpassword IS NOT NULL FROM pg_authid WHERE rolname = %s"
-    lacking = [name for name, session in sessions.items() if not session.value(query, role)]
-    if 0 < len(lacking) < len(sessions):
-        warn(
-            f'role "{role}" has a password on other members, but not on {", ".join(lacking)};'
-            " to set it on all, repeat the grant with --password-stdin"
+def no_such_grant(role: str) -> CommandError:
+    hint = 'Unless it is already revoked, use the options that "storectl grant --list" shows.'
+    return CommandError(f'role "{role}" has no such grant on any member', hint)
+
+
+def change_locally(members: Members, function: str, scope: dict[str, object]) -> Exit:
+    options, role, sessions = members.options, members.options.role, members.sessions
+    members.check_all_reachable()
+    if options.member is not None:
+        scope["member"] = node_id(members.entry, options.member)
+    password = read_password() if options.password_stdin else None
+    verifier = password and make_verifier(members.entry, role, password)
+    creates = options.create or options.password_stdin
+    for name, session in sessions.items():
+        local.check_function(session, name, function)
+    if not options.revoke:
+        local.check_role(sessions, role, creates=creates)
+    done = local.change(sessions, role, function, scope, creates=creates, verifier=verifier)
+    if not done:
+        raise no_such_grant(role)
+    if not options.revoke:
+        local.warn_of_missing_password(sessions, role)
+    return members.conclude_local("revoked" if options.revoke else "granted", done)
+
+
+def refuse_reuse(session: Session, wanted: Grant, create_revision: int) -> None:
+    """Recognize a tenant that was deleted by hand, and whose name is now used again."""
+    if wanted.access not in OF_KEYS or replicated.grants(session, wanted.role):
+        return
+    end = wanted.range_end or end_of_prefix(wanted.key)
+    if session.value(WAS_EMPTIED, wanted.key, end, create_revision):
+        delete = f"storectl tenant delete {wanted.role} --prefix {shown(wanted.key)}"
+        raise CommandError(
+            f'role "{wanted.role}" was in use before, and its keys were deleted; a new holder'
+            " would inherit its certificates and its history",
+            f'Run "{delete}", and then "storectl tenant add". To restore the access of the same'
+            " holder, omit --create.",
         )
+
+
+def prepare_role(members: Members, wanted: Grant) -> bool:
+    """Create the role or set its password, if asked to.  True if that was done on each member."""
+    options, entry, role = members.options, members.entry, wanted.role
+    record = replicated.find_role(entry, role)
+    creates = options.create or options.password_stdin
+    password = read_password() if options.password_stdin else None
+    verifier = password and make_verifier(entry, role, password)
+    is_managed = record is not None and record["login"] != "host"
+    if record and is_managed:
+        if options.create:
+            refuse_reuse(entry, wanted, record["create_revision"])
+        if password and record["tenant_prefix"]:
+            raise CommandError(f'tenant "{role}" logs in with its certificate', code=Exit.USAGE)
+        if password and not has_password(entry, role, password):
+            replicated.put_role(entry, role, verifier)
+        return False
+    if creates and not any(local.has_role(each, role) for each in members.sessions.values()):
+        replicated.put_role(entry, role, verifier, adopt=record is not None)
+        return False
+    local.check_role(members.sessions, role, creates=creates)
+    if creates:
+        members.check_all_reachable()
+        for session in members.sessions.values():
+            with session.transaction():
+                local.create_role(session, role, verifier)
+    local.warn_of_missing_password(members.sessions, role)
+    return bool(creates)
+
+
+def revoke(members: Members, unwanted: Grant, function: str, scope: dict[str, object]) -> Exit:
+    """The role may have the grant in both forms."""
+    role = unwanted.role
+    was_replicated = replicated.revoke(members.entry, unwanted)
+    holders = {name: s for name, s in members.sessions.items() if local.has_grants(s, role)}
+    if unwanted.access != "backup" and (holders or (members.unreachable and not was_replicated)):
+        if not was_replicated:
+            members.check_all_reachable()
+        if done := local.change(holders, role, function, scope):
+            replicated.settle(members.sessions.values())
+            return members.conclude_local("revoked", done)
+    if not was_replicated:
+        raise no_such_grant(role)
+    return members.conclude("revoked")
+
+
+def can_replicate(members: Members) -> bool:
+    """A role gets the privileges of replicated grants from groups, so it must inherit."""
+    options, entry = members.options, members.entry
+    inherits = entry.value("SELECT rolinherit FROM pg_roles WHERE rolname = %s", options.role)
+    is_local = options.local or options.access == "peer" or replicated.is_reserved(options.role)
+    is_usable = options.revoke or inherits is not False
+    return not is_local and is_usable and replicated.is_available(entry)
+
+
+def change(options: Namespace) -> Exit:
+    function, scope = call(options)
+    members = Members(options)
+    if not can_replicate(members):
+        if options.access == "backup":
+            hint = "It needs release 0.4 on all members, and an ordinary role."
+            raise CommandError('"backup" cannot be a local grant', hint)
+        return change_locally(members, function, scope)
+    if not members.entry.is_superuser():
+        raise CommandError("permission denied to change grants", SUPERUSER_HINT)
+    named = {name: value for name, value in scope.items() if name != "access"}
+    wanted = Grant(options.role, options.access, **named)  # type: ignore[arg-type]
+    members.entry.rows("SELECT store.barrier()")
+    if options.revoke:
+        return revoke(members, wanted, function, scope)
+    is_partly_local = prepare_role(members, wanted)
+    replicated.grant(members.entry, wanted)
+    if is_partly_local:
+        replicated.settle(members.sessions.values(), options.role)
+        return members.conclude_local("granted", list(members.sessions))
+    return members.conclude("granted")
+
+
+def drop(options: Namespace) -> Exit:
+    members = Members(options)
+    replicated.require(members.entry, "--drop")
+    members.entry.rows("SELECT store.barrier()")
+    record = replicated.find_role(members.entry, options.role)
+    if record and record["tenant_prefix"]:
+        hint = f'Use "storectl tenant delete {options.role}".'
+        raise CommandError(f'role "{options.role}" is a tenant', hint)
+    if not members.entry.value("SELECT store.drop_role(%s)", options.role):
+        hint = 'Unless it is already dropped, see "storectl grant --list".'
+        raise CommandError(f'the cluster has no role "{options.role}"', hint)
+    if record and record["login"] == "host":
+        warn(f'role "{options.role}" belongs to each server, and keeps its login and local grants')
+    elif record and record["login"] == "certificate":
+        warn(
+            "its certificates would work for a later role of this name; to prevent that, run"
+            f' "storectl certs --revoke {options.role}"'
+        )
+    return members.conclude("dropped")
+
+
+def show(options: Namespace) -> Exit:
+    """Only a superuser can see the local grants, which are those of one member."""
+    session = connect(options)
+    logins, found = {}, []
+    if replicated.has_objects(session):
+        if not session.is_serving():
+            warn("this member has no quorum, so the list may be outdated")
+        logins = {row["name"]: row["login"] for row in session.rows("TABLE store.roles")}
+        found = [(grant, "replicated") for grant in replicated.grants(session)]
+    if session.is_superuser() and session.version() not in ("0.1", "0.2"):
+        found += [(grant, "local") for grant in conversion.local_grants(session)]
+    found += [(Grant(name, ""), "") for name in logins.keys() - {grant.role for grant, _ in found}]
+    rows = [
+        {
+            "role": grant.role,
+            "login": logins.get(grant.role, "host"),
+            "access": grant.access or None,
+            "scope": grant.scope or None,
+            "stored": stored or None,
+        }
+        for grant, stored in sorted(found, key=lambda each: (str(each[0]), each[1]))
+        if options.role in (None, grant.role)
+    ]
+    header = ("ROLE", "LOGIN", "ACCESS", "SCOPE", "STORED")
+    report(options, rows, Table().format([header, *(list(row.values()) for row in rows)]))
+    return Exit.OK
+
+
+def replicate(options: Namespace) -> Exit:
+    members = Members(options)
+    replicated.require(members.entry, "--replicate")
+    if not members.entry.is_superuser():
+        raise CommandError("converting grants requires a superuser", SUPERUSER_HINT)
+    if absent := members.unreachable + members.missing():
+        hint = 'Nothing was changed. Start them, or give them up with "storectl member remove".'
+        message = f"could not compare the grants of {', '.join(absent)}"
+        raise CommandError(message, hint, Exit.UNAVAILABLE)
+    plan = conversion.Plan.make(members.sessions, options.keep_login)
+    for line in plan.describe():
+        progress(line)
+    if plan.disputed:
+        confirm(options, "The members disagree. To keep a grant, make it first, and repeat this.")
+    elif plan.agreed:
+        confirm(options, "Revoking the local grants ends transactions that stay open for 10 s.")
+    plan.carry_out(members.sessions)
+    result = {
+        "replicated": [str(grant) for grant in conversion.sort(plan.agreed)],
+        "revoked": [str(grant) for grant in plan.disputed],
+        "local_roles": sorted(plan.skipped),
+    }
+    report(options, result, f"replicated {len(plan.agreed)} grants, revoked {len(plan.disputed)}")
+    return Exit.OK
 
 
 def run(options: Namespace) -> Exit:
-    function, scope = call(options)
-    survey = Survey.take(Login.of(options))
-    node = survey.entry()
-    entry = node.session
-    survey.check_unfinished()
-    if not node.state.is_active:
-        raise CommandError("this node is not an active member", code=Exit.UNAVAILABLE)
-    sessions, unreachable = survey.members_of(node)
-    if unreachable and not options.allow_partial:
-        hint = "Nothing was changed. Use --allow-partial to change the other members."
-        raise CommandError(f"could not connect to {', '.join(unreachable)}", hint, Exit.UNAVAILABLE)
-    if options.member is not None:
-        scope["member"] = node_id(entry, options.member)
-    named = "".join(f", {name} => %s" for name in scope)
-    query = f"SELECT store.{function}(quote_ident(%s)::regrole{named})"
-    verifier = read_verifier(entry, options.role) if options.password_stdin else None
-    creates = options.create or options.password_stdin
-    for name, session in sessions.items():
-        check_function(session, name, function)
-        if not (creates or options.revoke or has_role(session, options.role)):
-            hint = "Use --create or --password-stdin."
-            raise CommandError(f'role "{options.role}" does not exist on member "{name}"', hint)
-        # Predefined roles cannot be altered, which the server reports itself.
-        can_log_in = "SELECT rolcanlogin FROM pg_roles WHERE rolname = %s AND rolname !~ '^pg_'"
-        if creates and session.value(can_log_in, options.role) is False:
-            hint = "Give it LOGIN with ALTER ROLE, or omit --create and --password-stdin."
-            raise CommandError(f'role "{options.role}" cannot log in on member "{name}"', hint)
-
-    done: dict[str, tuple[set[str], set[str]]] = {}  # holdings before and after
-    for name, session in sessions.items():
-        try:
-            with session.transaction():
-                before = holdings(session, options.role)
-                if creates:
-                    create_role(session, options.role, verifier)
-                session.rows(query, options.role, *scope.values())
-                after = holdings(session, options.role)
-            done[name] = (before, after)
-        except psycopg2.Error as error:
-            if not (options.revoke and error.pgcode == UNDEFINED_OBJECT):
-                hint = f"Members changed so far: {', '.join(done) or 'none'}."
-                raise CommandError(f"{name}: {describe(error)}", hint) from None
-    if not done:
-        hint = "Unless it is already revoked, use the same options as for the grant."
-        raise CommandError(f'role "{options.role}" has no such grant on any member', hint)
-    for name, (before, after) in done.items():
-        now = holdings(sessions[name], options.role)
-        if (before - after) & now if options.revoke else after - now:
-            message = f'another session changed role "{options.role}" on member "{name}" meanwhile'
-            raise CommandError(message, "Repeat the command.")
-    if not options.revoke:
-        warn_of_missing_password(sessions, options.role)
-    # Ask only now, because a member that joined meanwhile may have copied the previous grants.
-    expected = set().union(*map(expected_members, sessions.values()))
-    expected.update(*(operation.members for operation in survey.unfinished))
-    missing = sorted(expected - {*sessions, *unreachable})
-    verb = "revoked" if options.revoke else "granted"
-    result = {verb: list(done), "unreachable": unreachable, "missing": missing}
-    report(options, result, f"{verb} on {', '.join(done)}")
-    if missing:
-        hint = (
-            f'Run "storectl init" or "storectl member remove" for {", ".join(missing)},'
-            " which the cluster lacked, and repeat the command."
+    options.role, options.access, *surplus = [*options.words, None, None]
+    if any(surplus) or options.access not in (None, *SCOPES):
+        hint = f"Name a role, and one of: {', '.join(SCOPES)}."
+        raise CommandError(f'invalid access "{" ".join(options.words[1:])}"', hint, Exit.USAGE)
+    action = show if options.list else drop if options.drop else None
+    action = replicate if options.replicate else action
+    limits = [*(name for names in SCOPES.values() for name in names), *MODIFIERS, "local", "access"]
+    if action and any(getattr(options, name) not in (None, False) for name in limits):
+        raise CommandError(
+            "--list, --drop and --replicate take no access or scope", code=Exit.USAGE
         )
-        if survey.unfinished:
-            hint = f"{survey.unfinished[0].advice} Then repeat this command."
-        raise CommandError(f"not {verb} on {', '.join(unreachable + missing)}", hint, Exit.DEGRADED)
-    if unreachable:
-        hint = "Repeat the command when all members are running."
-        raise CommandError(f"not {verb} on {', '.join(unreachable)}", hint, Exit.DEGRADED)
-    return Exit.OK
+    if options.keep_login and not options.replicate:
+        raise CommandError("--keep-login requires --replicate", code=Exit.USAGE)
+    if options.replicate and options.role:
+        raise CommandError("--replicate converts the grants of all roles", code=Exit.USAGE)
+    if not (options.role if options.drop else action or options.access):
+        raise CommandError("a role and an access are required", code=Exit.USAGE)
+    return (action or change)(options)

@@ -20,15 +20,18 @@ import os
 import re
 import sys
 from argparse import ArgumentParser, ArgumentTypeError, Namespace
+from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
 from functools import partial
 from pathlib import Path
 
+import psycopg2
 from cryptography import x509
 from psycopg2.sql import SQL, Identifier
 
 from storectl import arguments
+from storectl.access import revocation
 from storectl.bundle import DESCRIPTION, MEMBER_FILES, OUTDATED_DIRECTORY, Bundle
 from storectl.cluster import recording
 from storectl.cluster.enrollment import Enrollment
@@ -208,8 +211,26 @@ def confirm_trust(
     return {path: pem.encode(dropped)} if dropped else {}
 
 
+def drop_retired_authorities(source: Bundle, contents: dict[str, bytes]) -> None:
+    """The server would otherwise accept their certificates until it has caught up."""
+    trusted = pem.parse_certificates(contents["ca.crt"], "ca.crt")
+    if len({signing.public_key(ca) for ca in trusted}) == 1:
+        return
+    revoked: set[str] = set()
+    for member in source.members:
+        with suppress(psycopg2.Error):
+            session = Session(source.address(member) | source.credentials())
+            revoked |= revocation.revoked_keys(session)
+            session.connection.close()
+    if retired := [ca for ca in trusted if revocation.key_of(ca) in revoked]:
+        warn(f"{source.directory} is outdated; leaving out the CA that the cluster has retired")
+        lists = pem.blocks(contents["ca.crt"], rb"X509 CRL")
+        kept = pem.encode([ca for ca in trusted if ca not in retired])
+        contents["ca.crt"] = kept + b"".join(lists)
+
+
 def warn_of_rotation(contents: dict[str, bytes]) -> None:
-    """A new member has no record of dropped CAs, and cannot read what the others trust."""
+    """A new member has no record of dropped CAs, and the others may not have told it."""
     trusted = pem.parse_certificates(contents["ca.crt"], "ca.crt")
     if len({signing.public_key(ca) for ca in trusted if ca.issuer == ca.subject}) > 1:
         warn(
@@ -354,6 +375,7 @@ def run(options: Namespace) -> Exit:
     signing.check_member_bundle(source)
     # Read the bundle now: it may be unreadable once we are the server's owner.
     contents = {name: (source.directory / name).read_bytes() for name in MEMBER_FILES}
+    drop_retired_authorities(source, contents)
     if options.dry_run:
         return dry_run(source, contents, options)
     if options.pgdata and not options.foreground:

@@ -253,6 +253,11 @@ def remove(options: Namespace) -> Exit:
             operations.forget_member(node.session, change.name)
     recording.record(change.session, options.certs)
     report(options, {"removed": change.name}, f'member "{change.name}" was removed')
+    if change.authority and (change.authority / change.name / "client.crt").exists():
+        progress(
+            "Its certificate still gives access to all data. To end that, run"
+            f' "storectl certs -d {change.authority} --revoke {change.name}".'
+        )
     return Exit.OK
 
 

@@ -48,7 +48,7 @@ RESCUE = 'see "Rescue discarded writes" in disaster-recovery.md'
 # A member repeats a failed check of the others within 10 s; see src/admin/member_check.c.
 SETTLING_SECONDS = 30
 CAUSED_BY_REBUILDING = (
-    *("apply_backlog", "catching_up", "grants_unchecked", "leader_unreachable", "member_lagging"),
+    *("apply_backlog", "catching_up", "leader_unreachable", "member_lagging"),
     *("member_missing", "member_silent", "member_undeclared", "member_unjoined", "newly_elected"),
     *("member_unreachable", "second_cluster", "unclassified_finding"),
 )

@@ -9,8 +9,8 @@
   storectl snapshot restore --prefix /blue/ --at '2026-03-01 09:30+00'
 
 The file is the same as that of "etcdctl snapshot save".  It holds resources,
-keys, leases, etcd users and optionally the history, but no PostgreSQL roles or
-grants.  Restoring requires a superuser, and a cluster or a first member without
+keys, leases, etcd users, the replicated roles and grants, revoked certificates
+and optionally the history.  Restoring requires a superuser, and a cluster or a first member without
 data.  If it is interrupted, repeat it.
 
 With --prefix, only the etcd keys of one tenant are saved.  They are restored into
@@ -21,19 +21,20 @@ If a member is damaged or unavailable, the others are tried.  A snapshot without
 history neither replaces nor prunes one that has it.
 """
 
-import os
-from argparse import ArgumentParser, ArgumentTypeError, Namespace
+from argparse import ArgumentParser, Namespace
 from collections.abc import Iterable, Iterator
-from contextlib import closing
+from contextlib import closing, suppress
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
 import psycopg2
+import psycopg2.errors
 
 from storectl import arguments, cluster_id, integrity
+from storectl.access import replicated, revocation
 from storectl.backup import backup_files
-from storectl.backup.snapshot_file import MAX_PREFIX_BYTES, MEGABYTE, SnapshotFile, read_chunks
+from storectl.backup.snapshot_file import MEGABYTE, SnapshotFile, read_chunks
 from storectl.bundle import Bundle
 from storectl.cluster import recording
 from storectl.cluster.refounding import Refounding
@@ -45,6 +46,15 @@ from storectl.output import Table, confirm, progress, report, warn
 # In the data directory.  Base backups skip files with this prefix.
 UPLOAD = "pgsql_tmp.store_snapshot"
 
+LOCAL_GRANTEES = """
+    SELECT string_agg(DISTINCT name, ', ') FROM store.member_config WHERE kind ~ 'grant$'
+"""
+WITHOUT_PASSWORD = """
+    SELECT string_agg(name, ', ') FROM (
+        SELECT name FROM store.roles WHERE login = 'password' AND NOT has_password
+        UNION ALL SELECT 'etcd user ' || convert_from(name, 'UTF8') FROM store.cluster_data
+        WHERE section = 'auth.user' AND substr(value, 1, 3) = '\\x0a0121') AS each
+"""
 # What existed at a revision is either unchanged, or the previous state in one later event.
 RESTORED = """
     WITH file AS (SELECT %s::int8 AS last),
@@ -62,14 +72,6 @@ RESTORED = """
 """
 
 
-def tenant_prefix(text: str) -> bytes:
-    """Without the slash, /blue would include the tenant /blue2."""
-    prefix = os.fsencode(text)
-    if not prefix.endswith(b"/") or len(prefix) > MAX_PREFIX_BYTES:
-        raise ArgumentTypeError(f"it must end with a slash, within {MAX_PREFIX_BYTES} bytes")
-    return prefix
-
-
 def configure(parser: ArgumentParser) -> None:
     actions = parser.add_subparsers(title="actions", metavar="ACTION", required=True)
     for run in (save, status, restore):
@@ -77,7 +79,7 @@ def configure(parser: ArgumentParser) -> None:
         action.add_argument("file", type=Path, nargs="?" if run is restore else None)
         if run is not status:
             text = "only the etcd keys with this prefix, which must end with a slash"
-            action.add_argument("--prefix", type=tenant_prefix, help=text)
+            action.add_argument("--prefix", type=arguments.tenant_prefix, help=text)
         if run is save:
             text = "include the recent history, and that retained by kind"
             action.add_argument("--history", action="store_true", help=text)
@@ -134,6 +136,12 @@ def check_cluster(options: Namespace, file: SnapshotFile) -> None:
         )
 
 
+def warn_of_local_grants(session: Session) -> None:
+    with suppress(psycopg2.errors.InsufficientPrivilege):
+        if replicated.is_available(session) and (roles := session.value(LOCAL_GRANTEES)):
+            warn(f'a snapshot lacks the local grants of: {roles}; see "storectl grant --replicate"')
+
+
 def save_from(session: Session, options: Namespace, path: Path) -> SnapshotFile:
     """The server checks a whole snapshot itself, and sources.save() that of a prefix."""
     is_dated = options.keep is not None
@@ -148,6 +156,8 @@ def save_from(session: Session, options: Namespace, path: Path) -> SnapshotFile:
         # A server of release 0.2 does not name its cluster in the file.
         new = replace(file, cluster_id=file.cluster_id or session.cluster_id())
         check_cluster(options, new)
+        if not options.prefix:
+            warn_of_local_grants(session)
         if options.history:
             integrity.require(session, integrity.PEERS)
         saved = replace(file, path=path / backup_files.dated_name(file) if is_dated else path)
@@ -261,6 +271,28 @@ def refuse_replaced(job: Refounding, options: Namespace) -> None:
             )
 
 
+def restore_access(job: Refounding, options: Namespace) -> None:
+    """Say what the operator has to do before clients can connect."""
+    founder = job.founder
+    if not replicated.is_available(founder):
+        return
+    if count := revocation.repeat_recorded(founder, options.certs and Bundle.load(options.certs)):
+        progress(f"repeated {count} revocations of certificates that the snapshot lacks")
+    if not founder.value("SELECT EXISTS (TABLE store.grants)"):
+        warn(
+            "the snapshot holds no grants, as is usual before release 0.4; make them again with"
+            ' "storectl grant"'
+        )
+    if names := founder.value(WITHOUT_PASSWORD):
+        warn(f"the snapshot was saved without passwords; set those of: {names}")
+    if replicated.has_records(founder):
+        replicated.settle([founder, *job.others.values()])
+    if message := founder.value(
+        "SELECT message FROM store.problems WHERE code = 'role_not_applied'"
+    ):
+        warn(message)
+
+
 def restore_all(options: Namespace) -> Exit:
     """Restore on one member of an empty cluster, and rebuild the others from it."""
     file = None if options.on_server else SnapshotFile.verify(options.file)
@@ -284,6 +316,7 @@ def restore_all(options: Namespace) -> Exit:
                 delete_upload(member)
         job.rebuild()
         recording.record(job.founder, options.certs, is_new=True)
+        restore_access(job, options)
         check_contents(job, file, is_resumed=is_resumed)
         job.finish()
         revision = job.founder.value("SELECT compacted_revision FROM store.status")

@@ -3,7 +3,8 @@
   storectl member remove a
   sudo storectl uninstall
 
-Drops the extension with all of its data, and the roles that init created.
+Drops the extension with all of its data, the roles that init created, and
+those that the cluster manages.
 Restores the configuration files, and restarts the server.  Settings that you
 have edited since are kept, and so is all other data of the server.
 

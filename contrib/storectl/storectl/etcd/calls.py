@@ -10,7 +10,7 @@ from storectl.etcd.client import MIRROR_RECORDS, shown, status_error
 from storectl.etcd.messages import Message, classes_of, prefix_end
 
 RETRYABLE_CODES = (4, 14)  # DEADLINE_EXCEEDED and UNAVAILABLE
-PERMISSION_DENIED, FAILED_PRECONDITION = 7, 9
+NOT_FOUND, PERMISSION_DENIED, FAILED_PRECONDITION = 5, 7, 9
 SQL_ERROR = 255  # in place of a status code; an SQLSTATE and a message follow
 
 # psycopg2 puts parameters into the statement text, where logs and pg_stat_activity would show
@@ -32,6 +32,10 @@ class PermissionDenied(CommandError):
     """The role lacks a grant."""
 
 
+class NotFound(CommandError):
+    """A lease does not exist."""
+
+
 class FailedPrecondition(CommandError):
     """For a write, this means that a key belongs to a mirror."""
 
@@ -49,6 +53,8 @@ def decode(method: str, answer: bytes) -> Message:
         records = f'"{shown(MIRROR_RECORDS)}PREFIX"'
         hint = f"Grant write-keys on the prefix. A mirror also needs it on {records}."
         raise PermissionDenied(str(error), hint)
+    if answer[0] == NOT_FOUND:
+        raise NotFound(str(error))
     if answer[0] == FAILED_PRECONDITION:
         raise FailedPrecondition(str(error))
     if can_retry and error.code == Exit.UNAVAILABLE:

@@ -28,7 +28,13 @@ from storectl.host.server import Server, original_user
 from storectl.host.settings_files import SettingsFiles, list_items
 from storectl.output import warn
 
-DATA_FILES = ("store_member", "store_new_member", "store_last_check", "store_damage_log")
+DATA_FILES = (
+    "store_member",
+    "store_new_member",
+    "store_last_check",
+    "store_damage_log",
+    "store_revoked_keys",
+)
 LIBRARIES = "shared_preload_libraries"
 STORED_SETTINGS = r"""
     SELECT datname, rolname, split_part(item, '=', 1) AS name
@@ -40,6 +46,10 @@ STORED_SETTINGS = r"""
 AUTOMATIC_SETTINGS = r"""
     SELECT name FROM pg_file_settings AS f JOIN pg_settings USING (name)
     WHERE name ~ '^store\.' AND f.sourcefile ~ '/postgresql\.auto\.conf$'
+"""
+CLUSTER_ROLES = """
+    SELECT rolname AS name FROM pg_roles, unnest(rolconfig) AS item
+    WHERE item ^@ 'store.cluster_role='
 """
 EXISTING_ROLES = "SELECT rolname AS name FROM pg_roles WHERE rolname = ANY (%s)"
 GROUP_MEMBERS = """
@@ -81,13 +91,18 @@ def drop_extension(session: Session) -> None:
         problem = f"your objects depend on the extension:\n{error.diag.message_detail}"
         raise CommandError(problem, "Nothing was changed. Drop them first.") from None
     if not drop_unless_used(session, "DROP SCHEMA IF EXISTS store", "The schema is kept."):
-        for row in session.rows(EXISTING_ROLES, list(ROLES)):
+        for row in session.rows(EXISTING_ROLES, list(ROLES)) + session.rows(CLUSTER_ROLES):
             session.rows(SQL("REVOKE ALL ON SCHEMA store FROM {}").format(Identifier(row["name"])))
 
 
 def drop_roles(server: Server) -> None:
     session = server.connect("postgres")
     session.rows("SET client_min_messages = error")
+    for row in session.rows(CLUSTER_ROLES):
+        # Without the library, nothing would keep it out of the other databases.
+        session.rows(SQL("ALTER ROLE {} NOLOGIN PASSWORD NULL").format(Identifier(row["name"])))
+        drop = SQL("DROP ROLE {}").format(Identifier(row["name"]))
+        drop_unless_used(session, drop, "The role is kept, and cannot log in.")
     for row in session.rows(STORED_SETTINGS):
         role = Identifier(row["rolname"]) if row["rolname"] else SQL("ALL")
         place = (

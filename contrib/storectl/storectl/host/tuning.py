@@ -5,7 +5,7 @@ import os
 from storectl.host.server import Server
 from storectl.host.settings_files import add_to_list, list_items
 
-STORE_WORKERS = 11
+STORE_WORKERS = 12
 # Creating WAL segments stalls commits, so keep enough of them to recycle.
 WAL_MINIMUM_MB = {"min_wal_size": 2048, "max_wal_size": 4096}
 # With less, installing a Raft snapshot waits whenever a WAL segment is flushed.

@@ -29,7 +29,11 @@ def rows(session: Session, query: str, document: object, *arguments: object) -> 
     plain = json.dumps(document)
     if '"kind": "secret' not in plain.lower():
         return session.rows(query, plain, *arguments)
+    return masked_rows(session, query, document, *arguments)
 
+
+def masked_rows(session: Session, query: str, document: object, *arguments: object) -> list[Row]:
+    """The same for a first argument that is confidential in any case."""
     # The server would refuse a NUL or a lone surrogate, and log the text around it.
     text = json.dumps(document, ensure_ascii=False).encode()
     if NUL.search(text):

@@ -21,7 +21,8 @@ from storectl.pki import pem, signing
 from storectl.pki.handshake import Identity
 
 ROTATION = "ca.rotation"
-RESERVED = ("admin", "ca.crt", "ca.key", ROTATION, PEER_ROLE)
+REVOKED = "ca.revoked"
+RESERVED = ("admin", "ca.crt", "ca.key", ROTATION, REVOKED, PEER_ROLE)
 # A server certificate has as many of these names as the constraints of the CA permit.
 LOOPBACK = (("localhost", "127.0.0.1"), ("localhost",), ("127.0.0.1",), ())
 

@@ -130,7 +130,7 @@ class Rotation:
             write_file(key, self.read("new.key"))
             issuing.issue(self.request)
         if self.shares_root():
-            warn("both CAs have one root, so the old certificates stay valid until they expire")
+            warn('both CAs have one root, so the old certificates stay valid until "finish"')
 
     def cancel(self) -> None:
         if self.step != "trust":

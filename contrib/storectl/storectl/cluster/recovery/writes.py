@@ -36,13 +36,14 @@ CHANGES = """
 """
 
 LEASE, AUTH, QUOTA = "etcd lease", "etcd user or role", "quota"
-TABLES = {LEASE, AUTH, QUOTA}
+ACCESS = "role, grant or revoked certificate"
+TABLES = {LEASE, AUTH, QUOTA, ACCESS}
 LEASE_DIGEST = "SELECT sum(hashtextextended((id, ttl, role)::text, 0)) FROM store.leases"
 # These are the records that a new cluster inherits; see src/storage/cluster_data.h.
 RECORD_DIGESTS = """
-    SELECT section = 'auth.quota' AS is_quota,
+    SELECT section = 'auth.quota' AS is_quota, section ^@ 'access.' AS is_access,
         sum(hashtextextended((section, encode(name, 'hex'), encode(value, 'hex'))::text, 0))
-    FROM store.cluster_data WHERE section ^@ 'auth.' GROUP BY 1
+    FROM store.cluster_data WHERE section ~ '^(auth|access)[.]' GROUP BY 1, 2
 """
 # HistoryJump in src/storage/history_jump.h.
 JUMPS = """
@@ -58,7 +59,7 @@ REQUEST_OFFSET = HEADER.size + 12
 TRANSACTION, COMPACT, KEYS = 6, 7, 9
 # KeyMethod in src/storage/key_request.h.  Compaction, expiry and alarms add no data.
 KEY_WRITES = {1: "etcd put", 2: "etcd delete", 3: "etcd transaction", 22: "etcd delete"}
-WITHOUT_HISTORY = {5: LEASE, 6: LEASE, 10: AUTH}
+WITHOUT_HISTORY = {5: LEASE, 6: LEASE, 10: AUTH, 23: ACCESS}
 RECORD, QUOTA_SECTION = 21, b"\n\x0aauth.quota"
 
 
@@ -137,7 +138,9 @@ def read_position(session: Session, writes: Writes) -> None:
 def read_records(session: Session, writes: Writes) -> None:
     writes.digests[LEASE] = session.value(LEASE_DIGEST)
     for row in session.rows(RECORD_DIGESTS):
-        writes.digests[QUOTA if row["is_quota"] else AUTH] = row["sum"]
+        writes.digests[QUOTA if row["is_quota"] else ACCESS if row["is_access"] else AUTH] = row[
+            "sum"
+        ]
     for row in session.rows(JUMPS):
         base = int.from_bytes(row["base"], "big")
         writes.jumps[base] = int.from_bytes(row["last"], sys.byteorder)

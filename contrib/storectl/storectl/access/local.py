@@ -1,0 +1,124 @@
+"""Grants that each member keeps in its own catalogs; see sql/schema/grants.sql."""
+
+import psycopg2
+from psycopg2.errorcodes import UNDEFINED_OBJECT
+from psycopg2.sql import SQL, Identifier, Literal
+
+from storectl.bundle import CERTIFICATE_GROUP, PASSWORD_GROUP
+from storectl.database import Session, describe
+from storectl.errors import CommandError
+from storectl.output import warn
+
+DROP_OWNED = 'Run DROP OWNED BY on one member, then "storectl member sync".'
+
+# All that the grant functions and create_role() change for a role, in any version.
+HOLDINGS = """
+    WITH r AS (SELECT * FROM pg_roles WHERE oid = to_regrole(quote_ident(%s)))
+    SELECT concat_ws(' ', 'policy', polrelid, polname) AS item
+    FROM pg_policy, r WHERE r.oid = ANY (polroles)
+    UNION SELECT concat_ws(' ', 'privilege', classid, objid) FROM pg_shdepend, r
+    WHERE (refobjid, deptype) = (r.oid, 'a')
+        AND dbid = (SELECT oid FROM pg_database WHERE datname = current_database())
+    UNION SELECT 'group ' || roleid FROM pg_auth_members, r WHERE member = r.oid
+    UNION SELECT 'setting ' || unnest(setconfig) FROM pg_db_role_setting, r WHERE setrole = r.oid
+"""
+
+
+def holdings(session: Session, role: str) -> set[str]:
+    return {row["item"] for row in session.rows(HOLDINGS, role)}
+
+
+def check_function(session: Session, member: str, function: str) -> None:
+    query = "SELECT true FROM pg_proc WHERE pronamespace = 'store'::regnamespace AND proname = %s"
+    if not session.value(query, function):
+        raise CommandError(
+            f'member "{member}" has version {session.version()} of the extension,'
+            f" which lacks store.{function}(); nothing was changed",
+            f"Update it with ALTER EXTENSION, or revoke all of the role's grants. {DROP_OWNED}",
+        )
+
+
+def has_role(session: Session, name: str) -> bool:
+    return session.value("SELECT to_regrole(quote_ident(%s))", name) is not None
+
+
+def create_role(session: Session, name: str, verifier: str | None) -> None:
+    role = Identifier(name)
+    if not has_role(session, name):
+        session.rows(SQL("CREATE ROLE {} LOGIN").format(role))
+    if verifier:
+        session.rows(SQL("ALTER ROLE {} PASSWORD {}").format(role, Literal(verifier)))
+    group = PASSWORD_GROUP if verifier else CERTIFICATE_GROUP
+    if has_role(session, group):
+        session.rows(SQL("GRANT {} TO {}").format(Identifier(group), role))
+
+
+def warn_of_missing_password(sessions: dict[str, Session], role: str) -> None:
+    """Hashes are not compared, because their salts can differ."""
+    query = "SELECT rolpassword IS NOT NULL FROM pg_authid WHERE rolname = %s"
+    lacking = [name for name, session in sessions.items() if not session.value(query, role)]
+    if 0 < len(lacking) < len(sessions):
+        warn(
+            f'role "{role}" has a password on other members, but not on {", ".join(lacking)};'
+            " to set it on all, repeat the grant with --password-stdin"
+        )
+
+
+def check_role(sessions: dict[str, Session], role: str, *, creates: bool) -> None:
+    for name, session in sessions.items():
+        if not (creates or has_role(session, role)):
+            hint = "Use --create or --password-stdin."
+            raise CommandError(f'role "{role}" does not exist on member "{name}"', hint)
+        # Predefined roles cannot be altered, which the server reports itself.
+        can_log_in = "SELECT rolcanlogin FROM pg_roles WHERE rolname = %s AND rolname !~ '^pg_'"
+        if creates and session.value(can_log_in, role) is False:
+            hint = "Give it LOGIN with ALTER ROLE, or omit --create and --password-stdin."
+            raise CommandError(f'role "{role}" cannot log in on member "{name}"', hint)
+
+
+def change(
+    sessions: dict[str, Session],
+    role: str,
+    function: str,
+    scope: dict[str, object],
+    *,
+    creates: bool = False,
+    verifier: str | None = None,
+) -> list[str]:
+    """Call a grant function on each member.  Returns those on which there was something to do."""
+    revokes = function.startswith("revoke_")
+    named = "".join(f", {name} => %s" for name in scope)
+    query = f"SELECT store.{function}(quote_ident(%s)::regrole{named})"
+    done: dict[str, tuple[set[str], set[str]]] = {}  # holdings before and after
+    for name, session in sessions.items():
+        try:
+            with session.transaction():
+                before = holdings(session, role)
+                if creates:
+                    create_role(session, role, verifier)
+                session.rows(query, role, *scope.values())
+                after = holdings(session, role)
+            done[name] = (before, after)
+        except psycopg2.Error as error:
+            if not (revokes and error.pgcode == UNDEFINED_OBJECT):
+                hint = f"Members changed so far: {', '.join(done) or 'none'}."
+                raise CommandError(f"{name}: {describe(error)}", hint) from None
+    for name, (before, after) in done.items():
+        now = holdings(sessions[name], role)
+        if (before - after) & now if revokes else after - now:
+            message = f'another session changed role "{role}" on member "{name}" meanwhile'
+            raise CommandError(message, "Repeat the command.")
+    return list(done)
+
+
+def has_grants(session: Session, role: str) -> bool:
+    """Tell whether a role itself has a policy on the store's tables, or the monitor grant."""
+    query = """
+        WITH r AS (SELECT oid FROM pg_roles WHERE rolname = %s)
+        SELECT EXISTS (SELECT FROM r, pg_policy JOIN pg_class AS c ON c.oid = polrelid
+                WHERE relnamespace = 'store'::regnamespace AND r.oid = ANY (polroles)
+                    AND polpermissive)
+            OR EXISTS (SELECT FROM r, pg_class AS c, aclexplode(relacl)
+                WHERE c.oid = 'store.status'::regclass AND grantee = r.oid)
+    """
+    return bool(session.value(query, role))

@@ -1,0 +1,65 @@
+"""What one grant allows."""
+
+from dataclasses import dataclass, fields
+
+from storectl.database import Row
+
+OF_OBJECTS = ("read", "write")
+OF_KEYS = ("read-keys", "write-keys")
+NO_END = b"\0"
+
+
+def shown(key: bytes) -> str:
+    return key.decode(errors="backslashreplace")
+
+
+def end_of_prefix(prefix: bytes) -> bytes:
+    end = prefix.rstrip(b"\xff")
+    return end[:-1] + bytes([end[-1] + 1]) if end else NO_END
+
+
+@dataclass(frozen=True)
+class Grant:
+    """The arguments of store.grant_access(), in a form that is equal for equal grants."""
+
+    role: str
+    access: str
+    api_group: str | None = None
+    kind: str | None = None
+    namespace: str | None = None
+    origin: str | None = "sql"
+    key: bytes = b""
+    range_end: bytes | None = None
+
+    @classmethod
+    def of_row(cls, row: Row) -> "Grant":
+        """Convert a row of store.grants."""
+        if row["access"] in OF_KEYS:
+            end = bytes(row["range_end"] or NO_END)
+            return cls(row["role"], row["access"], key=bytes(row["key"]), range_end=end)
+        scope = ("api_group", "kind", "namespace", "origin") if row["access"] in OF_OBJECTS else ()
+        return cls(row["role"], row["access"], **{name: row[name] for name in scope})
+
+    @property
+    def arguments(self) -> tuple[object, ...]:
+        return tuple(getattr(self, field.name) for field in fields(self))
+
+    @property
+    def scope(self) -> str:
+        """Describe the scope, as the options of "storectl grant" would."""
+        if self.access in OF_KEYS:
+            if self.range_end in (None, end_of_prefix(self.key)):
+                return f"--prefix {shown(self.key)}" if self.key else ""
+            end = "--from-key" if self.range_end == NO_END else "--range-end "
+            return f"--key {shown(self.key)} {end}{shown((self.range_end or b'').strip(NO_END))}"
+        origin = None if self.origin == "sql" else self.origin
+        options = {"api-group": self.api_group, "kind": self.kind, "namespace": self.namespace}
+        words = [
+            f"--{name} {value or chr(34) * 2}"
+            for name, value in (options | {"origin": origin}).items()
+            if value is not None
+        ]
+        return " ".join(words + ["--any-origin"] * (self.origin is None))
+
+    def __str__(self) -> str:
+        return f"{self.role} {self.access} {self.scope}".rstrip()

@@ -1,0 +1,45 @@
+/*-------------------------------------------------------------------------
+ *
+ * access_change.h
+ *	  One atomic change of the access records.
+ *
+ * Copyright (c) 2026, store contributors
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef STORE_ACCESS_CHANGE_H
+#define STORE_ACCESS_CHANGE_H
+
+#include "storage/access_store.h"
+
+typedef struct AccessChange
+{
+	Snapshot	snapshot;		/* of the state that is edited */
+	StringInfoData command;
+	bool		takes_away;		/* some client may lose access */
+	bool		needs_worker;	/* a role or a login changes on this server */
+	const char *refusal;		/* if set, the edit is refused with this SQLSTATE and hint */
+	int			sqlstate;
+	const char *hint;
+} AccessChange;
+
+/* Raise an ERROR unless this session can call a function that changes access. */
+extern void access_change_check(const char *function);
+
+/*
+ * Let a function edit the records, and repeat that until they were the current ones.  Returns
+ * whether anything changed.
+ */
+extern bool access_change_make(void (*edit) (AccessChange *change, void *arg), void *arg);
+
+/* Replace a record, or delete it if the value is empty. */
+extern void access_change_set(AccessChange *change, const char *section, const char *name,
+							  Bytes value);
+
+/* Revoke a key (certificate_key.h), unless it is revoked already. */
+extern void access_change_revoke(AccessChange *change, const char *key, const char *reason);
+
+/* Wait until the access worker has made a pass, and warn if it does not. */
+extern void access_change_await_worker(void);
+
+#endif							/* STORE_ACCESS_CHANGE_H */

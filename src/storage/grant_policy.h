@@ -1,0 +1,43 @@
+/*-------------------------------------------------------------------------
+ *
+ * grant_policy.h
+ *	  The replicated grants, as row-level security policies.
+ *
+ * A grant becomes the policies that store.grant_read() and its kin would create, but only in the
+ * memory of a session that needs them, and only for its own role.  The planner sees the same
+ * conditions on constants, so it uses the same indexes, and the number of other roles does not
+ * matter.  Nothing is stored in the catalogs, so a change locks no table.
+ *
+ * That lock is what makes PostgreSQL replan after a change of its own policies.  Without it, a
+ * transaction that has read a table before does not look for invalidations, so this module does:
+ * whenever it makes policies, and before each statement of a session that has used them.
+ *
+ * Copyright (c) 2026, store contributors
+ *
+ *-------------------------------------------------------------------------
+ */
+#ifndef STORE_GRANT_POLICY_H
+#define STORE_GRANT_POLICY_H
+
+#include "common/store.h"
+#include "nodes/pg_list.h"
+#include "utils/relcache.h"
+
+/* What to do about a grant that hides the history before some revision. */
+typedef enum HistoryLimit
+{
+	HISTORY_LIMIT_APPLY,		/* for queries */
+	HISTORY_LIMIT_IGNORE,		/* for questions about the present and the future */
+	HISTORY_LIMIT_EXCLUDE		/* leave such grants out */
+} HistoryLimit;
+
+/* Return a role's RowSecurityPolicy list for a table.  The caller must not change it. */
+extern List *grant_policies(Relation rel, Oid role, HistoryLimit limit);
+
+/* Return those for a query that reads the table, or one that borrows its policies. */
+extern List *grant_policies_for_query(Relation rel);
+
+/* Install the hooks; called when the library is loaded. */
+extern void grant_policy_init(void);
+
+#endif							/* STORE_GRANT_POLICY_H */

@@ -1,0 +1,124 @@
+/*-------------------------------------------------------------------------
+ *
+ * revocation_list.c
+ *	  The revoked keys, for checks that cannot read the store's tables.
+ *
+ * Copyright (c) 2026, store contributors
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "transport/revocation_list.h"
+
+#include <openssl/err.h>
+#include <openssl/pem.h>
+#include <unistd.h>
+
+#include "lib/stringinfo.h"
+#include "protocol/certificate_key.h"
+#include "storage/fd.h"
+#include "utils/guc.h"
+
+#define LIST_FILE	"store_revoked_keys"
+#define LINE_LENGTH	(CERTIFICATE_KEY_LENGTH + 1)
+
+bool
+revocation_list_exists(void)
+{
+	return access(LIST_FILE, F_OK) == 0;
+}
+
+static bool
+has_text(const char *text)
+{
+	FILE	   *file = AllocateFile(LIST_FILE, PG_BINARY_R);
+	Size		length = strlen(text);
+	char	   *found = palloc(length + 1);
+	bool		is_same = file != NULL && fread(found, 1, length + 1, file) == length &&
+		memcmp(found, text, length) == 0;
+
+	if (file != NULL)
+		FreeFile(file);
+	pfree(found);
+	return is_same;
+}
+
+void
+revocation_list_write(const char *text)
+{
+	FILE	   *file;
+
+	if (has_text(text))
+		return;
+	file = AllocateFile(LIST_FILE ".tmp", PG_BINARY_W);
+	if (file == NULL || fputs(text, file) == EOF || FreeFile(file) != 0)
+		ereport(ERROR,
+				(errcode_for_file_access(),
+				 errmsg("could not write file \"%s\": %m", LIST_FILE ".tmp")));
+	(void) durable_rename(LIST_FILE ".tmp", LIST_FILE, ERROR);
+}
+
+const char *
+revocation_list_check(const char *keys)
+{
+	static const char unreadable[] = "File \"" LIST_FILE "\" could not be read.";
+	char		line[LINE_LENGTH];
+	const char *problem = NULL;
+	FILE	   *file;
+
+	if (keys[0] == '\0' || !store_certificate_revocation)
+		return NULL;
+	file = AllocateFile(LIST_FILE, PG_BINARY_R);
+	if (file == NULL)
+		return errno == ENOENT ? NULL : unreadable;
+	while (problem == NULL && fread(line, sizeof(line), 1, file) == 1)
+	{
+		if (certificate_keys_include(keys, line))
+			problem = "The certificate or its CA has been revoked.";
+	}
+	if (ferror(file))
+		problem = unreadable;
+	FreeFile(file);
+	return problem;
+}
+
+/*
+ * Tell whether ssl_crl_file lists a certificate of the chain.  libpq's own check would refuse
+ * every server whose CA has no list in that file.
+ */
+static bool
+is_in_crl_file(STACK_OF(X509) *chain)
+{
+	const char *path = GetConfigOption("ssl_crl_file", false, false);
+	FILE	   *file = path[0] != '\0' ? AllocateFile(path, "r") : NULL;
+	bool		is_listed = false;
+	X509_CRL   *list;
+
+	if (file == NULL)
+		return false;
+	while ((list = PEM_read_X509_CRL(file, NULL, NULL, "")) != NULL)
+	{
+		X509_REVOKED *entry;
+
+		for (int i = 0; i < sk_X509_num(chain); i++)
+			is_listed |= X509_CRL_get0_by_cert(list, &entry, sk_X509_value(chain, i)) == 1;
+		X509_CRL_free(list);
+	}
+	ERR_clear_error();
+	FreeFile(file);
+	return is_listed;
+}
+
+const char *
+revocation_list_check_server(PGconn *connection)
+{
+	const SSL  *ssl = PQsslStruct(connection, "OpenSSL");
+	char		keys[CERTIFICATE_KEYS_SIZE];
+
+	if (ssl == NULL)
+		return NULL;
+	if (is_in_crl_file(SSL_get0_verified_chain(ssl)))
+		return "The server's certificate is listed in ssl_crl_file.";
+	if (!certificate_keys(ssl, keys) || revocation_list_check(keys) != NULL)
+		return "The server's certificate or its CA has been revoked.";
+	return NULL;
+}
