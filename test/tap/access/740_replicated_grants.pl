@@ -51,7 +51,8 @@ for my $version (1, 2)
 				object(kind, ns, 'x', '{"v": $version}'))
 		FROM unnest('{ConfigMap, Secret}'::text[]) AS kind, unnest('{shop, pay}'::text[]) AS ns,
 			unnest('{/blue, /green}'::text[]) AS origin;
-		SELECT store.put(object('Node', NULL, 'n', '{"v": $version}')), put('z', '$version'::text)});
+		SELECT store.put(object('Node', NULL, 'n', '{"v": $version}')),
+			put('z', '$version'::text)});
 }
 
 # The same arguments give the same rows, scopes and plans.

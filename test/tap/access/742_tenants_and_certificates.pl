@@ -63,7 +63,8 @@ like(succeeds([ qw(tenant list), @$_ ], "list @$_"),
 	qr{^blue\s+/blue/\s+1\s+50\s.*4096[ ]bytes$}mx, 'shows usage and limits')
   for [], [ '--certs', $blue ];
 succeeds([qw(tenant add green)], 'another tenant');
-unlike(succeeds([ qw(tenant list --certs), $blue ], 'list'), qr/green/x, 'is hidden from the first');
+unlike(succeeds([ qw(tenant list --certs), $blue ], 'list'), qr/green/x,
+	'is hidden from the first');
 fails([ qw(tenant add), @{ $_->[0] } ], 1, $_->[1], "refused: @{ $_->[0] }")
   for [ [qw(inner --prefix /blue/inner/)], qr/overlaps/x ], [ ['used'], qr/already[ ]has[ ]1/x ],
   [ ['a'], qr/member/x ], [ ['admin'], qr/reserved/x ], [ ['postgres'], qr/not[ ]a[ ]tenant/x ],

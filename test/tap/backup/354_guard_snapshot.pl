@@ -61,8 +61,9 @@ refuses(sub { identity() . sql('SELECT object FROM store.resources') },
 
 sql(q{ALTER ROLE peer SET log_statement = 'all';
 	ALTER ROLE peer SET log_min_duration_statement = 0});
-my @password = qw(read --password-stdin);
+my @password = qw(read --local --password-stdin);
 succeeds([ @{ as(qw(peer grant app), @password) }, \"hunter2\n" ], 'grant with a password');
+succeeds([ @{ as(qw(peer grant web read --password-stdin)) }, \"hunter2\n" ], 'a replicated one');
 unlike(slurp_file($node->logfile), qr/hunter2|SCRAM-SHA-256\$/, 'no verifier is logged');
 fails([ @{ as(qw(peer grant pg_monitor), @password) }, \"hunter2\n" ], 1, qr/reserved/, 'an error');
 unlike(slurp_file($node->logfile), qr/hunter2|SCRAM-SHA-256\$/, 'not even after an error');

@@ -83,8 +83,8 @@ for my $node (@nodes)
 	my ($repair) = await_code('restore_unfinished', login($node));
 	is("@$repair[0 .. 2]", "snapshot restore $file", 'status finds it through ' . $node->name);
 }
-fails([ qw(grant app monitor --create), login($one) ], 4, qr/not granted on node2, node3/,
-	'grant knows the removed members too');
+fails([ qw(grant app monitor --create --local), login($one) ], 4,
+	qr/not granted on node2, node3/, 'grant knows the removed members too');
 killed_after('restore_snapshot.*false', $three);
 
 put($one, $_, 2) for qw(changed later);

@@ -112,7 +112,7 @@ my $etcd_port = PostgreSQL::Test::Cluster::get_free_port();
 succeeds([ qw(certs -d), "$top/certs", 'a=127.0.0.1:' . $host->port . ":$etcd_port" ], 'certs');
 my $before = server_state();
 fails([@init], 1,
-	qr/max_worker_processes\ =\ 19.*standby.*-c\ max_worker_processes=19.*warehouse/sx,
+	qr/max_worker_processes\ =\ 20.*standby.*-c\ max_worker_processes=20.*warehouse/sx,
 	'init stops for the standby and the publication');
 my $preview = fails([ @init, '--dry-run' ], 1, qr/warehouse/x, 'so does a dry run');
 like($preview, qr/'auto_explain,store'\ \(was\ 'auto_explain'\).*pg_hba.*restart\ the\ server/sx,
@@ -122,10 +122,10 @@ is_deeply(server_state(), $before, 'nothing has changed');
 sql($host, 'BEGIN; DROP PUBLICATION warehouse;'
 	  . ' CREATE PUBLICATION warehouse FOR TABLES IN SCHEMA public; COMMIT');
 fails([@init], 1, qr/a\ standby\ with\ less/x, 'the standby alone stops init');
-$standby->append_conf('postgresql.conf', 'max_worker_processes = 19');
+$standby->append_conf('postgresql.conf', 'max_worker_processes = 20');
 $standby->restart;
 $before = server_state();
-fails([ @init, qw(-c max_worker_processes=19) ], 0,
+fails([ @init, qw(-c max_worker_processes=20) ], 0,
 	qr/not\ tuned.*checkpoint_timeout=30s.*double/sx,
 	'after these steps init succeeds, and only advises tuning');
 is(sql($host, 'SHOW checkpoint_timeout; SHOW max_wal_size'), "5min\n200MB", 'the settings stay');

@@ -61,7 +61,7 @@ like(succeeds([ 'init', "$top/certs/a", '-D', "$top/new", '--dry-run' ], 'a dry 
 	qr/create\ and\ start\ a\ server/x, 'announces a new server');
 ok(!-e "$top/new", 'and creates none');
 
-succeeds([ init($_), qw(-c max_worker_processes=19) ], "init $_") for qw(a b c);
+succeeds([ init($_), qw(-c max_worker_processes=20) ], "init $_") for qw(a b c);
 is(tuning('a'), '2GB 4GB 30s 0.5 64MB 1MB', 'a server without other work is tuned');
 is(tuning('b'), '2GB 9GB 1h 0.9 2MB 2MB', "except where the operator has chosen a value");
 is(tuning('c'), '80MB 1GB 5min 0.9 4MB 0', 'any other is not');

@@ -158,12 +158,13 @@ cmp_ok($renewed->[0]{certificate_expiry}, 'gt', $renewed->[1]{certificate_expiry
 	'old and renewed certificates work together');
 is(sql('a', 'SELECT pg_postmaster_start_time()'), $started, 'none of this restarted the server');
 
-# Grants
-my @grant = (@admin, qw(grant kube write-keys --prefix /app/));
+# Local grants, which storectl copies to each new member
+my @grant = (@admin, qw(grant kube write-keys --prefix /app/ --local));
 fails([@grant], 1, qr/does not exist/, 'a misspelled role is not created');
 fails([ @grant, qw(-n shop) ], 2, qr/does not apply/, 'a restriction is never ignored');
 is(succeeds([ @grant, '--create' ], 'grant'), "granted on a, b, c\n", 'grant reaches all members');
-succeeds([ @admin, 'grant', "it's me", 'read-keys', '--password-stdin', \"secret\n" ], 'password');
+succeeds([ @admin, 'grant', "it's me", qw(read-keys --local --password-stdin), \"secret\n" ],
+	'password');
 healthy(qw(a b c));
 serves_clients('c', 'after grant');
 like(etcd('b', 'kube', qw(put /other v)), qr/permission denied/, 'the grant ends at its prefix');
@@ -277,15 +278,11 @@ sql('c', 'SELECT store.detach(cluster_id) FROM store.status');
 fails([ @admin, qw(recover --from a --dry-run) ], 0, $drift, 'and recover');
 crash('c');
 rmtree($data{c});
-fails(init('c', '--timeout', 0), 3, $drift, 'and init');
-ok(StoreCluster::poll('the comparison', sub {
-	(storectl(@{ init('c', '--timeout', 0) }))[2] =~ /timed out: .*first repeat the grant/;
-}), 'a timeout names the repair');
+fails(init('c'), 0, $drift, 'and init');
 StoreCluster::poll('the repeated revocation', sub {
 	sql('c', 'SELECT store.barrier()') =~ /^\d+$/ && (storectl(@grant, '--revoke'))[0] == 0;
 });
-succeeds(init('c'), 'after which the member is ready');
-like(etcd('c', 'kube', qw(get /app/k)), qr/permission denied/, 'without the grant');
+like(etcd('c', 'kube', qw(get /app/k)), qr/permission denied/, 'which reaches the new member');
 sql('b', q{ALTER ROLE "it's me" PASSWORD 'other'});
 fails([ @admin, qw(member replace c) ], 5, qr/differ on "." for: it's me\n/, 'a missed password');
 

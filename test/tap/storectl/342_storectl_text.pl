@@ -42,7 +42,11 @@ ALTER DATABASE postgres SET quote_all_identifiers = on;
 ALTER DATABASE postgres SET transform_null_equals = on;
 SQL
 my $role = "a\\'\"%s\n\xe3\x81\x82\\";
-succeeds([ 'grant', $role, qw(read --create -n), $role ], "grant, with the owner's defaults");
+succeeds([ 'grant', "$role 2", qw(read --create -n), $role ], "grant, with the owner's defaults");
+is( sql(q{SELECT encode(convert_to(rolname || namespace, 'UTF8'), 'hex')
+		FROM pg_roles JOIN store.grants ON role = rolname}),
+	unpack('H*', "$role 2$role"), 'the replicated role and namespace are exact');
+succeeds([ 'grant', $role, qw(read --local --create -n), $role ], 'a local grant');
 is( sql(q{SELECT encode(convert_to(rolname, 'UTF8'), 'hex') FROM pg_roles, pg_policy
 		WHERE pg_roles.oid = ANY (polroles) AND polrelid = 'store.resources'::regclass
 			AND strpos(pg_get_expr(polqual, polrelid), replace(rolname, '''', '''''')) > 0}),

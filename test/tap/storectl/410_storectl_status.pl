@@ -102,7 +102,7 @@ sql('c', "ALTER SYSTEM SET store.initial_cluster = 'c=127.0.0.1:$port{c}'",
 health_warns('c', qr/store.initial_cluster lacks member "a"/, 'health warns of a stale list');
 succeeds([ repair_of('c', 'member list') ], 'the hint repairs a stale list');
 
-succeeds([qw(grant app read-keys --create)], 'a grant');
+succeeds([qw(grant app read-keys --create --local)], 'a grant');
 sql($_, q{SELECT store.revoke_keys('app', 'read')}) for qw(a b);
 sql($_, 'SELECT pg_reload_conf()') for qw(a b c);
 my $drift = finding_of('a', 'grants');

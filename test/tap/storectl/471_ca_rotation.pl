@@ -163,6 +163,13 @@ for my $name (@names)
 	is((capture(psql($name, 'drop'), '-c', $PUT))[0], 0, "$name still replicates");
 }
 fails(init('a', 'trust'), 5, qr/The CA differs/, 'init notices an outdated directory');
+fails(init('a', 'reissue'), 0, qr/leaving out the CA/, 'and one that would add the revoked CA');
+is(slurp_file("$top/a/store-certs/ca.crt"), slurp_file("$top/drop/a/ca.crt"), 'which it omits');
+
+# A rotation that release 0.3 has finished revoked nothing.
+capture(psql('a', 'drop'), '-c',
+	'SELECT store.unrevoke_certificate(public_key) FROM store.revoked_certificates');
+capture(psql($_, 'drop'), '-c', 'SELECT store.await_access()') for @names;
 refuses(sub { files("$top/a/store-certs") }, init('a', 'reissue'),
 	5, qr/has dropped will regain access/, 'and one that would only add the old CA');
 fails([ @{ init('a', 'reissue') }, '--yes' ], 0, qr/warning: .*regain access/, '--yes warns');
