@@ -22,6 +22,7 @@ from waiting import PATIENCE_SECONDS, holds_within
 KILL_PROBABILITY = 0.4
 # About the number of steps that each command takes; see preload.c.
 STEPS = dict(init=90, member=80, snapshot=150, recover=220, certs=24, switchover=17, verify=13)
+STEPS |= dict(grant=25, tenant=60)
 NEVER = 0
 ATTEMPTS = 6
 HINT_DEPTH = 3

@@ -6,6 +6,7 @@ import signal
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
+import access
 import checks
 import disasters
 import processes
@@ -19,7 +20,7 @@ from waiting import wait_until
 Episode = Callable[[Runbook, random.Random], None]
 
 DEPLOYMENTS: list[Episode] = [routine.deploy, routine.grow]
-WEIGHTS: dict[Episode, int] = dict([*routine.WEIGHTS.items(), *disasters.WEIGHTS.items()])
+WEIGHTS: dict[Episode, int] = {**routine.WEIGHTS, **disasters.WEIGHTS, **access.WEIGHTS}
 EPISODES = {episode.__name__: episode for episode in (*DEPLOYMENTS, *WEIGHTS)}
 TIME_LIMIT_SECONDS = 900
 # In every language, the signal is the next number after the PID.  A PANIC ends with signal 6.

@@ -105,6 +105,14 @@ class Workload:
             with writer.writing:
                 pass
 
+    def reconnect(self) -> None:
+        """Make the etcd clients read their certificates again."""
+        for writer in self.writers:
+            with writer.writing:
+                if writer.endpoint is not None:
+                    writer.endpoint.close()
+                writer.endpoint = None
+
     def resume(self) -> None:
         for writer in self.writers:
             writer.is_paused = False
