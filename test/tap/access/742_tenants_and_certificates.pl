@@ -195,6 +195,21 @@ fails([ 'certs', '-d', $certs, '--revoke', "$admin/client.crt" ], 1, qr/this[ ]s
 like((capture(curl("$certs/app", a => '/clients')))[1], qr/monitor[ ]grant/x,
 	'a client cannot list the others');
 
+# A revocation does not lock out the users of other databases, and a superuser can suspend it.
+my $rules = slurp_file("$top/b/pg_hba.conf");
+unlink "$top/b/pg_hba.conf";
+append_to_file("$top/b/pg_hba.conf", "hostssl template1 store_admin all cert\n$rules");
+my $revoked = login("$top/leaked_admin", b => 'store_admin');
+for my $case ([ on => "$revoked dbname=template1" ], [ off => $revoked ], [ on => $revoked, 1 ])
+{
+	my ($setting, $login, $is_refused) = @$case;
+
+	sql(b => $_)
+	  for "ALTER SYSTEM SET store.certificate_revocation = $setting", 'SELECT pg_reload_conf()';
+	ok(StoreCluster::poll('the login', sub { psql_as($login, 'SELECT 1') eq '1' xor $is_refused }),
+		"with revocations $setting, the login " . ($is_refused ? 'fails' : 'works'));
+}
+
 # A member whose key has leaked is refused in both directions, until it has a new one.
 my $member = copy_of("$certs/c", 'leaked_c');
 like(psql_as(login($member, a => 'store_peer'), 'SELECT 1'), qr/^1$/x,
@@ -223,10 +238,18 @@ for name in "app/client.crt", "b/server.crt":
 crl = crl.sign(serialization.load_pem_private_key(read("ca.key"), None), hashes.SHA256())
 open(sys.argv[2], "wb").write(crl.public_bytes(serialization.Encoding.PEM))
 PYTHON
+succeeds([ 'certs', '-d', "$top/foreign", 'a' ], 'another CA');
+my $foreign = slurp_file("$top/foreign/ca.crt");
+append_to_file($crl, $foreign);
+sql(a => "SELECT store.${_}revoke_certificate('$foreign')") for '', 'un';
+capture('cp', "$certs/ca.crt", "$top/foreign/admin");
+like(psql_as(login("$top/foreign/admin", a => 'store_admin'), 'SELECT 1'), qr/SSL[ ]error/x,
+	'no record makes it trusted');
 sql(a => $_) for "ALTER SYSTEM SET ssl_crl_file = '$crl'", 'SELECT pg_reload_conf()';
 ok(StoreCluster::poll('the list', sub { put_key("$certs/app", a => '/app/k', 1) eq 'TLS' }),
 	'the etcd endpoint honors ssl_crl_file');
 is(put_key($blue, a => '/blue/k', 1), 0, 'and serves other clients');
+is(put_key("$top/foreign/admin", a => '/k', 1), 'TLS', 'but trusts no certificate in that file');
 like(sql(a => q{SELECT message FROM store.check_members() WHERE member = 'b'}), qr/ssl_crl_file/x,
 	'so do connections to other members');
 

@@ -126,7 +126,7 @@ storectl()
 		fi
 		arguments+=("$word")
 	done
-	[ "$1" != certs ] || arguments+=(--san "$(address_of a)")
+	[[ $1 != certs || $2 == --revoke ]] || arguments+=(--san "$(address_of a)")
 	command storectl "${arguments[@]}"
 }
 

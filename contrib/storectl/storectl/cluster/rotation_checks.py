@@ -56,6 +56,10 @@ class RotationChecks:
             else:
                 warn(f"{member.name}: {survey.probes[address].reason}")
                 self.unreachable.append(member.name)
+        actual = {row["name"] for session in self.sessions.values() for row in session.members()}
+        if unlisted := ", ".join(sorted(actual - {member.name for member in self.admin.members})):
+            hint = 'Add each with "storectl certs NAME=HOST", and run "storectl init" there.'
+            raise CommandError(f"{rotation.directory} lacks these members: {unlisted}", hint)
         self.can_revoke = bool(self.sessions) and all(
             replicated.is_available(session) for session in self.sessions.values()
         )
@@ -65,10 +69,6 @@ class RotationChecks:
             keys = revocation.revoked_keys(session) & self.new_keys()
             revocation.unrevoke(session, rotation.directory, keys)
             replicated.settle(self.sessions.values() if keys else [])
-        actual = {row["name"] for session in self.sessions.values() for row in session.members()}
-        if unlisted := ", ".join(sorted(actual - {member.name for member in self.admin.members})):
-            hint = 'Add each with "storectl certs NAME=HOST", and run "storectl init" there.'
-            raise CommandError(f"{rotation.directory} lacks these members: {unlisted}", hint)
 
     def new_keys(self) -> set[str]:
         return set(map(revocation.key_of, pem.read_certificates(self.rotation.state / "new.crt")))
