@@ -118,9 +118,10 @@ COMMENT ON VIEW store.grants IS 'the replicated grants';
 COMMENT ON COLUMN store.grants.role IS 'name of the role';
 COMMENT ON COLUMN store.grants.access IS
 	'read, write, read-keys, write-keys, monitor, admin or backup';
-COMMENT ON COLUMN store.grants.api_group IS 'API group; null for all';
+COMMENT ON COLUMN store.grants.api_group IS 'API group; null matches any';
 COMMENT ON COLUMN store.grants.kind IS 'kind; null for all except Secrets';
-COMMENT ON COLUMN store.grants.namespace IS 'namespace; empty for cluster-scoped, null for all';
+COMMENT ON COLUMN store.grants.namespace IS
+	'namespace; empty for cluster-scoped; null matches any';
 COMMENT ON COLUMN store.grants.origin IS
 	'sql or the origin of an API server; null for any of those';
 COMMENT ON COLUMN store.grants.key IS 'first key of the range';

@@ -276,6 +276,18 @@ find_grant(const RoleRecord *record, const AccessGrant *wanted)
 	return NULL;
 }
 
+/* No grant shows a tenant the keys of a predecessor. */
+static int64
+earliest_revision(const RoleRecord *record, const AccessGrant *grant)
+{
+	bool		is_of_keys =
+		grant->access == GRANT_READ_KEYS || grant->access == GRANT_WRITE_KEYS ||
+		(grant->access == GRANT_READ &&
+		 (grant->origin == NULL || strcmp(grant->origin, SQL_ORIGIN) != 0));
+
+	return is_of_keys && record->tenant_prefix.length > 0 ? record->create_revision : 0;
+}
+
 static void
 add_grants(AccessChange *change, void *arg)
 {
@@ -295,11 +307,12 @@ add_grants(AccessChange *change, void *arg)
 		AccessGrant *existing = find_grant(record, grant);
 
 		/* A repeated grant hides no more history than the first, but may hide less. */
-		grant->history_start = request->hides_history ? key_revision(change) : 0;
+		grant->history_start =
+			request->hides_history ? key_revision(change) : earliest_revision(record, grant);
 		if (existing == NULL)
 			record->grants = lappend(record->grants, grant);
 		else if (!request->hides_history)
-			existing->history_start = 0;
+			existing->history_start = grant->history_start;
 	}
 	if (list_length(record->grants) > ROLE_MAX_GRANTS)
 		refuse(change, ERRCODE_PROGRAM_LIMIT_EXCEEDED,

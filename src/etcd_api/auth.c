@@ -213,6 +213,10 @@ authorize_grant(const EtcdClient *client, const EtcdRequest *request)
 const EtcdError *
 authorize_lease(const EtcdClient *client, const EtcdRequest *request)
 {
+	/* A lease can be without keys, and a read-only role must not end it even then. */
+	if (!client->is_user &&
+		!client_may(client, KEY_USE_PUT, NULL) && !client_may(client, KEY_USE_DELETE, NULL))
+		return &ETCD_DENIED;
 	return may_use_lease(client, KEY_USE_DELETE, request->numbers[0]) ? NULL : &ETCD_DENIED;
 }
 

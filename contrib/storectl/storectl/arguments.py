@@ -45,6 +45,12 @@ def tenant_prefix(text: str) -> bytes:
     return prefix
 
 
+def count(text: str) -> int:
+    if not 0 <= int(text) < 2**63:
+        raise ArgumentTypeError(f"must be between 0 and {2**63 - 1}")
+    return int(text)
+
+
 def warn_of_wide_prefix(prefix: bytes) -> None:
     if not prefix:
         warn("an empty prefix covers all keys")

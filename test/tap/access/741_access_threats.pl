@@ -75,13 +75,16 @@ my %verifiers = map { $_ => scalar(() = as($_ => $SNAPSHOT) =~ /SCRAM-SHA-256/gx
   qw(reader operator nightly);
 is($verifiers{reader}, 0, "a reader's snapshot has no verifier");
 is($verifiers{operator}, 1, "an administrator's has only those of etcd users");
-cmp_ok($verifiers{nightly}, '>', 2, 'that of the backup grant has all');
+is($verifiers{nightly}, 2, 'that of the backup grant has all');
 like(as(reader => $SNAPSHOT), qr/omits[ ]the[ ]passwords/x, 'the reader is told');
 like(as(nightly => $_), qr/42501/x, "the backup grant cannot $_")
   for q{SELECT store.delete('ConfigMap', 'x', 'shop')}, 'SELECT store.compact(1)',
   'TABLE store.cluster_data';
 is(as(nightly => q{SELECT get_byte(store_internal.etcd_call('KV/DeleteRange', '\x0a022f6b'), 0)}),
 	7, 'nor delete a key');
+sql(q{SELECT store_internal.etcd_call('Lease/LeaseGrant', '\x087f1001')});
+is(as(nightly => q{SELECT get_byte(store_internal.etcd_call('Lease/LeaseRevoke', '\x0801'), 0)}),
+	7, 'nor revoke a lease without keys');
 sql(q{CREATE ROLE member LOGIN; SELECT store.grant_peer('member')});
 unlike(as($_ => 'TABLE store.roles') . as($_ => 'SELECT statement FROM store.export_access()'),
 	qr/\Q$verifier\E/x, "no view shows $_ the verifier")

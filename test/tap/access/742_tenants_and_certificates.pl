@@ -101,18 +101,28 @@ my @leases = map { etcd($blue, a => 'lease/grant', TTL => 600)->{ID} } 1, 2;
 etcd("$certs/green", a => 'kv/put', key => key('/green/k'), lease => $leases[1]);
 sql(a => q{SELECT store.retain(NULL, '1 day', origin => o)
 	FROM unnest('{/blue, /blue2}'::text[]) o});
+succeeds([ qw(grant helper), @$_ ], "a guest: @$_")
+  for [qw(read-keys --prefix /blue/sub/ --create)], [qw(read --origin /blue)],
+  [qw(read-keys --key /blue/ --from-key)], [qw(write-keys --prefix /used/)];
+succeeds([qw(quota set /blue/sub/ --max-keys 1)], 'a nested quota');
+fails([ qw(tenant delete), $_->[0], qw(--prefix /used/ --yes) ], 1, $_->[1], "deleting $_->[0]")
+  for [ nobody => qr/no[ ]role/x ], [ used => qr/other[ ]roles[ ]write/x ];
+is(sql(a => q{SELECT count(*) FROM store.keys WHERE key = '/used/k'}), 1, 'keeps the keys');
 my @watch = watch($first, b => key => key('/blue/secret'));
 crash('c');
 fails([qw(tenant delete blue)], 5, qr/2[ ]keys/x, 'deleting needs a confirmation');
 is(put_key($first, a => '/blue/secret', 1), 0, 'and changes nothing without');
 StorectlAdvice::killed_after($_, qw(tenant delete blue --yes))
   for qw(revoke_certificate revoke_access DeleteRange remove_quota);
+fails([qw(tenant add blue --new-key)], 1, qr/was[ ]deleted/x, 'a successor must wait for the end');
 succeeds([qw(tenant delete blue --yes)], "tenant delete, run $_") for 1, 2;
 catch_up('a');
 is(sql(a => q{SELECT (SELECT count(*) FROM store.keys WHERE key LIKE '/blue/%'),
 		(SELECT array_agg(id) FROM store.leases), (SELECT array_agg(origin) FROM store.retention),
 		(SELECT array_agg(prefix) FROM store.quotas), to_regrole('blue')}),
 	"0|{$leases[1]}|{/blue2}|{/green/}|", "nothing of it is left, and all of its neighbors'");
+is(sql(a => q{SELECT string_agg(access, ' ' ORDER BY access) FROM store.grants
+	WHERE role = 'helper'}), 'read-keys write-keys', 'a guest keeps only its wider grants');
 ok(!-e $blue, 'its directory is gone');
 like(until_match(@watch, qr/canceled/x), qr/permission[ ]denied/x, 'its watch is canceled');
 
@@ -141,6 +151,11 @@ is(psql_as(login($blue, a => 'blue'),
 like(psql_as(login($blue, a => 'blue'),
 	"SELECT * FROM store_internal.etcd_changes($revision, '/blue/secret', NULL, 0, NULL)"),
 	qr/compacted/x, 'by any function');
+succeeds([ qw(grant blue), @$_ ], "grant @$_")
+  for [qw(write-keys --prefix /blue/)], [qw(read-keys --prefix /blue/)], [qw(read --origin /blue)];
+is(etcd($blue, a => 'kv/range', %past)->{code}, $COMPACTED, 'further grants show no more');
+is(psql_as(login($blue, a => 'blue'), q{SELECT (SELECT count(*) FROM store.object_events),
+	(SELECT count(*) FROM store.object_states)}), '0|0', "nor the predecessor's objects");
 
 # Any other key with the tenant's name is refused, even if nobody has revoked it.
 my $other = copy_of($certs, 'other_certs');
@@ -164,6 +179,19 @@ etcd($admin, a => 'kv/deleterange', key => key('/old/k'));
 fails([ @grant, '--create' ], 1, qr/in[ ]use[ ]before/x, 'but not once its keys are gone');
 succeeds([qw(tenant delete old --prefix /old/ --yes)], 'the hint works');
 
+# A role of the host keeps its login.
+sql(b => q{CREATE ROLE dba LOGIN PASSWORD 'own'});
+my @password = (qw(grant dba monitor --password-stdin), \"new\n");
+fails(\@password, 1, qr/another[ ]purpose/x, "a password for one server's own role");
+sql($_ => q{CREATE ROLE dba LOGIN PASSWORD 'own' CREATEROLE}) for qw(a c);
+fails(\@password, 1, qr/privileged/x, 'or for a privileged one');
+succeeds([qw(grant dba monitor --create)], '--create');
+is(sql(b => q{SELECT pg_has_role('dba', 'store_certificate_users', 'MEMBER')}),
+	'f', 'does not make a role with a password need a certificate');
+fails([qw(grant pg_monitor read -n shop)], 0, qr/is[ ]local/x, 'a grant to a predefined role');
+like(succeeds([qw(grant --list pg_monitor)], 'the list'), qr/read.*shop\s+local/x, 'shows it');
+succeeds([qw(grant pg_monitor read -n shop --revoke)], 'its revocation');
+
 # Revoking a client, and a superuser.
 succeeds([ 'certs', '-d', $certs, qw(--client app) ], 'a client');
 succeeds([ qw(grant app), @$_ ], 'its grant')
@@ -174,11 +202,11 @@ for my $name (qw(app admin))
 	my $leaked = copy_of("$certs/$name", "leaked_$name");
 	my ($session) = background(qw(psql -XAtq), login($leaked, b => $role),
 		'-c', 'SELECT 1', '-c', q{SELECT store.wait_for(1000000000, '10 min')});
-	my $sessions = "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'psql'"
-	  . " AND usename = '$role'";
+	my $sessions = "SELECT count(*) FROM pg_stat_activity WHERE usename = '$role'"
+	  . q{ AND query ^@ 'SELECT store.wait_for'};
 
 	@watch = watch($leaked, c => key => key('/app/k'));
-	is(sql(b => $sessions), 1, "$name has a session");
+	ok(await(b => "SELECT ($sessions) = 1"), "$name has a session");
 	succeeds([ 'certs', '-d', $certs, '--revoke', $name ], "certs --revoke $name");
 	ok(await(b => "SELECT ($sessions) = 0"), 'which is ended');
 	$session->kill_kill;
@@ -194,6 +222,13 @@ fails([ 'certs', '-d', $certs, '--revoke', "$admin/client.crt" ], 1, qr/this[ ]s
 	"nor the session's own certificate");
 like((capture(curl("$certs/app", a => '/clients')))[1], qr/monitor[ ]grant/x,
 	'a client cannot list the others');
+
+sql(a => q{SELECT store.unrevoke_certificate(public_key) FROM store.revoked_certificates
+	WHERE reason ~ 'revoke app'});
+catch_up(@names);
+like((storectl('status'))[1], qr/revocation_missing/x, 'status notices a lost revocation');
+succeeds([qw(member sync --from a --yes)], 'member sync');
+is(put_key("$top/leaked_app", a => '/app/k', 1), $DENIED, 'repeats it');
 
 # A revocation does not lock out the users of other databases, and a superuser can suspend it.
 my $rules = slurp_file("$top/b/pg_hba.conf");

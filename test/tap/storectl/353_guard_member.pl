@@ -30,8 +30,8 @@ my @grant = ('--dsn', $leader->connstr('postgres') . ' user=peer', qw(grant earl
 sql($leader, q{CREATE ROLE early LOGIN PASSWORD 'secret'});
 like((storectl(@grant, '--create'))[2],
 	qr/has a password on other members, but not on node2/, 'a password on one member only');
-is_deeply([ storectl(@grant, '--password-stdin', \"secret\n") ],
-	[ 0, "granted on node1, node2\n", '' ], 'the advice repairs it');
+like(join('|', storectl(@grant, '--password-stdin', \"secret\n")),
+	qr/^0\|granted on node1, node2\n\|[^\n]*already existed[^\n]*\n$/, 'the advice repairs it');
 
 sql($leader, q{CREATE ROLE oncall LOGIN; SELECT store.grant_admin('oncall')});
 my @oncall = ('--dsn', $leader->connstr('postgres') . ' user=oncall');

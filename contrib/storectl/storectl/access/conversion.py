@@ -13,7 +13,7 @@ from psycopg2.sql import SQL, Identifier
 
 from storectl.access import local, replicated
 from storectl.access.scope import NO_END, OF_KEYS, Grant
-from storectl.bundle import CERTIFICATE_GROUP, PASSWORD_GROUP
+from storectl.bundle import CERTIFICATE_GROUP, PASSWORD_GROUP, PEER_ROLE
 from storectl.database import Row, Session
 from storectl.errors import CommandError
 
@@ -106,7 +106,11 @@ def local_grants(session: Session) -> set[Grant]:
     session.rows(SETTINGS)
     found = {Grant(row["role"], row["access"]) for row in session.rows(HOLDERS)}
     found |= {grant for grant in map(parse_policy, session.rows(POLICIES)) if grant}
-    return {grant for grant in found if not replicated.is_reserved(grant.role)}
+    return {
+        grant
+        for grant in found - {Grant("pg_monitor", "monitor")}
+        if grant.role != PEER_ROLE and not grant.role.startswith("store_access_")
+    }
 
 
 def sort(grants: set[Grant]) -> list[Grant]:
@@ -150,7 +154,9 @@ class Plan:
         for role in {grant.role for grant in holders}:
             rows = [catalog.get(role) for catalog in catalogs]
             logins = {login_of(row) for row in rows}
-            if any(row and row["is_limited"] for row in rows):
+            if replicated.is_reserved(role):
+                plan.skipped[role] = "its name is reserved"
+            elif any(row and row["is_limited"] for row in rows):
                 plan.skipped[role] = "a restrictive policy or an attribute changes their effect"
             elif Grant(role, "admin") in agreed - done and not admin_parts(role) <= agreed:
                 plan.skipped[role] = "it is an administrator with fewer than the usual grants"
@@ -173,7 +179,10 @@ class Plan:
             if role in self.adopted:
                 lines.append(f'manage the login of role "{role}", for this database only')
             else:
-                lines.append(f'leave the login of role "{role}" to each server, and out of backups')
+                lines.append(
+                    f'leave the login of role "{role}" to each server, and out of backups;'
+                    " store.adopt_role() can hand it to the cluster"
+                )
         for role, reason in sorted(self.skipped.items()):
             lines.append(f'keep the grants of role "{role}" local, because {reason}')
         return lines

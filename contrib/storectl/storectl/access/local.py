@@ -22,6 +22,11 @@ HOLDINGS = """
     UNION SELECT 'group ' || roleid FROM pg_auth_members, r WHERE member = r.oid
     UNION SELECT 'setting ' || unnest(setconfig) FROM pg_db_role_setting, r WHERE setrole = r.oid
 """
+HAS_PASSWORD = "SELECT rolpassword IS NOT NULL FROM pg_authid WHERE rolname = %s"
+IS_PRIVILEGED = """
+    SELECT true FROM pg_roles AS r JOIN pg_roles AS g ON pg_has_role(r.oid, g.oid, 'MEMBER')
+    WHERE r.rolname = %s AND (g.rolsuper OR g.rolcreaterole OR g.rolreplication) LIMIT 1
+"""
 
 
 def holdings(session: Session, role: str) -> set[str]:
@@ -49,14 +54,14 @@ def create_role(session: Session, name: str, verifier: str | None) -> None:
     if verifier:
         session.rows(SQL("ALTER ROLE {} PASSWORD {}").format(role, Literal(verifier)))
     group = PASSWORD_GROUP if verifier else CERTIFICATE_GROUP
-    if has_role(session, group):
+    # pg_hba.conf would demand a certificate of a role that has been using its password.
+    if has_role(session, group) and (verifier or not session.value(HAS_PASSWORD, name)):
         session.rows(SQL("GRANT {} TO {}").format(Identifier(group), role))
 
 
 def warn_of_missing_password(sessions: dict[str, Session], role: str) -> None:
     """Hashes are not compared, because their salts can differ."""
-    query = "SELECT rolpassword IS NOT NULL FROM pg_authid WHERE rolname = %s"
-    lacking = [name for name, session in sessions.items() if not session.value(query, role)]
+    lacking = [name for name, session in sessions.items() if not session.value(HAS_PASSWORD, role)]
     if 0 < len(lacking) < len(sessions):
         warn(
             f'role "{role}" has a password on other members, but not on {", ".join(lacking)};'
@@ -74,6 +79,21 @@ def check_role(sessions: dict[str, Session], role: str, *, creates: bool) -> Non
         if creates and session.value(can_log_in, role) is False:
             hint = "Give it LOGIN with ALTER ROLE, or omit --create and --password-stdin."
             raise CommandError(f'role "{role}" cannot log in on member "{name}"', hint)
+
+
+def check_takeover(sessions: dict[str, Session], role: str) -> None:
+    """Before a password is set: a role of that name may be somebody else's on one server."""
+    query = "SELECT true FROM store.member_config WHERE kind = 'role' AND name = %s"
+    having = {name: session for name, session in sessions.items() if has_role(session, role)}
+    for name, session in having.items():
+        if session.value(IS_PRIVILEGED, role):
+            problem = f'is privileged on member "{name}"'
+        elif len(having) < len(sessions) and not session.value(query, role):
+            problem = f'exists on member "{name}" for another purpose'
+        else:
+            continue
+        hint = "Choose another name. To change that role's password, use ALTER ROLE."
+        raise CommandError(f'role "{role}" {problem}', hint)
 
 
 def change(

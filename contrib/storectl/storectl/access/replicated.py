@@ -1,13 +1,12 @@
 """The roles and grants that the cluster replicates; see sql/schema/cluster_access.sql."""
 
 from collections.abc import Iterable
-from contextlib import suppress
 
 import psycopg2
 
 from storectl.access.scope import Grant
 from storectl.bundle import ADMIN_ROLE, CERTIFICATE_GROUP, PASSWORD_GROUP, PEER_ROLE
-from storectl.database import Row, Session, describe
+from storectl.database import Row, Session
 from storectl.errors import CommandError
 from storectl.manifest import confidential
 from storectl.output import warn
@@ -77,6 +76,6 @@ def settle(sessions: Iterable[Session], role: str | None = None) -> None:
             session.rows("SELECT store.await_access()")
             if message := session.value(problems, "role_not_applied", role):
                 warn(f"{session.value('SELECT name FROM store.status')}: {message}")
-        except psycopg2.Error as error:
-            with suppress(psycopg2.Error):
-                warn(f"{session.connection.info.host} will follow later: {describe(error)}")
+        except psycopg2.Error:
+            address = ":".join(str(session.parameters.get(each, "")) for each in ("host", "port"))
+            warn(f"the member at {address} does not serve now, and will follow when it does")

@@ -1,6 +1,7 @@
 """Revokes certificates in the cluster, and keeps a record of that in the directory of the CA.
 
-A backup has only the revocations that preceded it, so a restore repeats those of the record.
+A backup has only the revocations that preceded it, and a new cluster has none, so a restore and
+"storectl member sync" repeat those of the record.
 """
 
 import hashlib
@@ -10,10 +11,12 @@ from pathlib import Path
 
 from cryptography import x509
 
+from storectl.access import replicated
 from storectl.bundle import Bundle
 from storectl.database import Session
 from storectl.errors import CommandError
 from storectl.files import write_file
+from storectl.output import progress
 from storectl.pki import issuing, pem, signing
 
 CREDENTIALS = ("client.crt", "client.key", "server.crt", "server.key")
@@ -64,13 +67,20 @@ def revoked_keys(session: Session) -> set[str]:
     return {row["public_key"] for row in session.rows("TABLE store.revoked_certificates")}
 
 
-def repeat_recorded(session: Session, bundle: Bundle | None) -> int:
-    """Returns how many revocations the cluster lacked."""
+def lacking(session: Session, bundle: Bundle | None) -> dict[str, str]:
+    """Return the recorded revocations that the cluster does not have."""
     reasons = recorded(bundle.authority) if bundle and bundle.authority else {}
-    lacking = reasons.keys() - revoked_keys(session)
-    for key in sorted(lacking):
-        revoke(session, None, [key], reasons[key])
-    return len(lacking)
+    if not (reasons and replicated.is_available(session)):
+        return {}
+    return {key: reasons[key] for key in sorted(reasons.keys() - revoked_keys(session))}
+
+
+def repeat_recorded(session: Session, bundle: Bundle | None) -> None:
+    reasons = lacking(session, bundle)
+    for key, reason in reasons.items():
+        revoke(session, None, [key], reason)
+    if reasons:
+        progress(f"repeated {len(reasons)} revocations of certificates that the cluster lacked")
 
 
 def delete_credentials(directory: Path) -> None:

@@ -61,5 +61,12 @@ class Grant:
         ]
         return " ".join(words + ["--any-origin"] * (self.origin is None))
 
+    def is_in(self, prefix: bytes) -> bool:
+        """Tell whether the grant concerns only keys with this prefix, which ends with a slash."""
+        if self.access in OF_KEYS:
+            end = self.range_end or end_of_prefix(self.key)
+            return self.key.startswith(prefix) and NO_END != end <= end_of_prefix(prefix)
+        return self.origin not in (None, "sql") and f"{self.origin}/".encode().startswith(prefix)
+
     def __str__(self) -> str:
         return f"{self.role} {self.access} {self.scope}".rstrip()

@@ -7,12 +7,15 @@ command has --yes, and the advice says which data a command discards.
 
 import shlex
 from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
+from psycopg2 import Error
 from psycopg2.extensions import make_dsn, parse_dsn
 
+from storectl.access import revocation
 from storectl.cluster.discovery import Node, Probe
 from storectl.cluster.member_list import SEED, Address
 from storectl.cluster.member_state import DAMAGED, FORKED, MemberState, Phase
@@ -44,7 +47,7 @@ PERMANENT = ("amcheck_missing", "checksums_off")
 # except those of "integrity", which are the members' own.
 KINDS = {
     "access": ("query_failed",),
-    "certificate": ("certificate_expired", "certificate_expiring"),
+    "certificate": ("certificate_expired", "certificate_expiring", "revocation_missing"),
     "fork": ("history_forked",),
     "grants": ("grants_differ",),
     "integrity": (*SAFEGUARDS, *DAMAGED, "damage_recurs", "repair_waiting", "repairing"),
@@ -502,6 +505,11 @@ class Diagnosis:
             yield Finding(name, "directory_of_other_cluster", message, command, advice=advice)
         elif faults := self.faults_of(self.survey.listed):
             yield Finding(name, "directory_outdated", f"{bundle.directory} {faults}", command)
+        else:
+            with suppress(Error):
+                if keys := revocation.lacking(self.reference.session, bundle):
+                    message = f"the cluster accepts {len(keys)} keys that were revoked"
+                    yield Finding(name, "revocation_missing", message, command)
 
     def grants(self) -> Iterator[Finding]:
         for node in self.peers:

@@ -147,9 +147,11 @@ def rotate(options: Namespace) -> Exit:
             skipped = advance(rotation, options)
         if wanted == "finish" and not skipped:
             text = f"The rotation is finished. The old CA is kept in {rotation.retire()}."
+        elif wanted == "finish":
+            text = f"The other members refuse the old CA. When all run, repeat {command(wanted)}."
     step = rotation.step
     next_step = step and STEPS[STEPS.index(step) + 1]
-    if step and next_step:
+    if step and next_step and not (wanted == "finish" and skipped):
         clients = [] if step == "drop" else client_list.connected(rotation.admin)
         text = f"{OUTCOMES[step]}\n{INSTALL}\n{RESTARTS[step]}\n"
         if clients:

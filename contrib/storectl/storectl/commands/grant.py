@@ -157,6 +157,8 @@ def read_password() -> str:
     password = getpass.getpass() if sys.stdin.isatty() else sys.stdin.readline().rstrip("\r\n")
     if not password:
         raise CommandError("the password is empty", code=Exit.USAGE)
+    if password.encode(errors="replace").decode() != password:
+        raise CommandError("the password is not valid UTF-8", code=Exit.USAGE)
     return password
 
 
@@ -246,6 +248,8 @@ def change_locally(members: Members, function: str, scope: dict[str, object]) ->
         local.check_function(session, name, function)
     if not options.revoke:
         local.check_role(sessions, role, creates=creates)
+    if password:
+        local.check_takeover(sessions, role)
     done = local.change(sessions, role, function, scope, creates=creates, verifier=verifier)
     if not done:
         raise no_such_grant(role)
@@ -291,9 +295,12 @@ def prepare_role(members: Members, wanted: Grant) -> bool:
     local.check_role(members.sessions, role, creates=creates)
     if creates:
         members.check_all_reachable()
+        if password:
+            local.check_takeover(members.sessions, role)
         for session in members.sessions.values():
             with session.transaction():
                 local.create_role(session, role, verifier)
+        warn(f'role "{role}" already existed, so each server keeps its login, and backups lack it')
     local.warn_of_missing_password(members.sessions, role)
     return bool(creates)
 
@@ -330,6 +337,9 @@ def change(options: Namespace) -> Exit:
         if options.access == "backup":
             hint = "It needs release 0.4 on all members, and an ordinary role."
             raise CommandError('"backup" cannot be a local grant', hint)
+        is_expected = options.local or options.revoke or options.access == "peer"
+        if not is_expected and replicated.is_available(members.entry):
+            warn(f'the grant is local, because "{options.role}" is reserved or has NOINHERIT')
         return change_locally(members, function, scope)
     if not members.entry.is_superuser():
         raise CommandError("permission denied to change grants", SUPERUSER_HINT)

@@ -23,6 +23,7 @@ import psycopg2
 from psycopg2.extensions import make_dsn
 
 from storectl import arguments
+from storectl.access import revocation
 from storectl.bundle import MEMBER_SYNTAX, Bundle, Member
 from storectl.cluster import access, member_list, operations, rebuilding, recording
 from storectl.cluster.discovery import Node
@@ -296,6 +297,11 @@ def replace(options: Namespace) -> Exit:
     change.check_roles(target)
     if target is None or (member and not change.is_at(member)):
         change.evict()
+    if change.authority and change.current and member and not change.is_at(member):
+        progress(
+            "The old machine's key still gives access to all data. To replace it, run"
+            f' "storectl certs -d {change.authority} --revoke {name}".'
+        )
     if member:
         change.record(member)
     return change.finish(target, rebuild=True)
@@ -382,6 +388,7 @@ def sync(options: Namespace) -> Exit:
         declare(session, entries)
     declare(source, entries)
     recording.record(source, options.certs, is_new=options.new_cluster)
+    revocation.repeat_recorded(source, survey.bundle)
     text = f"updated {', '.join(changes)}" if changes else "roles and grants already agree"
     if unreachable:
         text += f"; not checked: {', '.join(unreachable)}"

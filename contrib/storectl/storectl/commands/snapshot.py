@@ -49,6 +49,10 @@ UPLOAD = "pgsql_tmp.store_snapshot"
 LOCAL_GRANTEES = """
     SELECT string_agg(DISTINCT name, ', ') FROM store.member_config WHERE kind ~ 'grant$'
 """
+LOCKED_OUT = """
+    SELECT string_agg(name, ', ')
+    FROM store.roles JOIN store.revoked_certificates USING (public_key)
+"""
 WITHOUT_PASSWORD = """
     SELECT string_agg(name, ', ') FROM (
         SELECT name FROM store.roles WHERE login = 'password' AND NOT has_password
@@ -276,8 +280,15 @@ def restore_access(job: Refounding, options: Namespace) -> None:
     founder = job.founder
     if not replicated.is_available(founder):
         return
-    if count := revocation.repeat_recorded(founder, options.certs and Bundle.load(options.certs)):
-        progress(f"repeated {count} revocations of certificates that the snapshot lacks")
+    bundle = options.certs and Bundle.load(options.certs)
+    revocation.repeat_recorded(founder, bundle)
+    if bundle and not bundle.authority:
+        progress(
+            'If a certificate was revoked after the snapshot, run "storectl member sync" with the'
+            ' "admin" directory beside the CA.'
+        )
+    if names := founder.value(LOCKED_OUT):
+        warn(f"these tenants were deleted or got a new key after the snapshot: {names}")
     if not founder.value("SELECT EXISTS (TABLE store.grants)"):
         warn(
             "the snapshot holds no grants, as is usual before release 0.4; make them again with"

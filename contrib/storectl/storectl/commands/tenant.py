@@ -7,7 +7,8 @@
 "add" issues a certificate into the directory of the CA, and creates a role that
 accepts only that certificate's key, a write-keys grant and a quota.  The tenant
 cannot read the history from before it was added.  "delete" revokes the
-certificate, and removes the keys, leases, retention rules, quota and role.
+certificate, and removes the keys, leases, retention rules, quotas and role, and
+the grants of other roles that lie within the prefix.
 
 Both need --certs to name the "admin" directory within that of the CA, and are
 safe to repeat.  With a tenant's own certificate, "list" shows only its usage.
@@ -28,7 +29,7 @@ from storectl.database import Login, Row, Session, connect
 from storectl.errors import SUPERUSER_HINT, CommandError, Exit
 from storectl.etcd import calls
 from storectl.etcd.messages import pb
-from storectl.output import Table, confirm, report, warn
+from storectl.output import Table, confirm, progress, report, warn
 from storectl.pki import issuing
 
 TENANTS = "SELECT name, tenant_prefix FROM store.roles WHERE tenant_prefix IS NOT NULL"
@@ -38,9 +39,17 @@ UNUSED_LEASES = """
     SELECT id FROM store.leases AS l
     WHERE role = %s AND NOT EXISTS (SELECT FROM store.keys WHERE lease = l.id AND lease <> 0)
 """
+# A deletion was interrupted, or an earlier backup has been restored since.
+WAS_DELETED = """
+    SELECT reason ~ ' was deleted$' FROM store.revoked_certificates WHERE public_key = %s
+"""
 END_RETENTION = """
     SELECT store.retain(kind, NULL, origin => origin) FROM store.retention
     WHERE position(%s IN convert_to(origin || '/', 'UTF8')) = 1
+"""
+END_QUOTAS = """
+    SELECT store.remove_quota(key) FROM store.quotas, decode(prefix, 'escape') AS key
+    WHERE position(%s IN key) = 1
 """
 COLUMNS = ("name", "prefix", "keys", "max_keys", "size", "max_size")
 
@@ -56,7 +65,9 @@ def configure(parser: ArgumentParser) -> None:
             )
             action.add_argument("--prefix", type=arguments.tenant_prefix, help=text)
         if run is add:
-            action.add_argument("--max-keys", type=int, metavar="COUNT", help="limit of keys")
+            action.add_argument(
+                "--max-keys", type=arguments.count, metavar="COUNT", help="limit of keys"
+            )
             text = "limit of keys and values, uncompressed, such as 2GB"
             action.add_argument("--max-size", metavar="SIZE", help=text)
             text = "give the tenant the keys that the prefix already has"
@@ -105,16 +116,25 @@ class Tenant:
             if overlaps and row["name"] != self.name:
                 raise CommandError(f'the prefix overlaps {shown(other)} of tenant "{row["name"]}"')
 
+    def guests(self) -> list[Grant]:
+        """Return the grants of other roles that concern nothing outside the prefix."""
+        grants = replicated.grants(self.session)
+        return sorted((g for g in grants if g.role != self.name and g.is_in(self.prefix)), key=str)
+
     def check_new(self, *, keeps_keys: bool) -> None:
         if self.record or any(local.has_role(each, self.name) for each in self.members.values()):
             disabled = "SELECT mark ^@ '-' FROM store_internal.marked_roles WHERE name = %s"
             if self.record or not self.session.value(disabled, self.name):
                 delete = f"storectl tenant delete {self.name} --prefix {shown(self.prefix)}"
-                hint = f'Choose another name. To delete the role with its keys, run "{delete}".'
+                hint = "Choose another name."
+                if self.record:
+                    hint += f' To delete the role with its keys, run "{delete}".'
                 raise CommandError(f'role "{self.name}" exists, and is not a tenant', hint)
         if not keeps_keys and (count := self.count_keys()):
             hint = "Use another prefix, or give them to the tenant with --keep-keys."
             raise CommandError(f"{shown(self.prefix)} already has {count} keys", hint)
+        if guests := self.guests():
+            warn(f"other roles have grants within the prefix: {', '.join(map(str, guests))}")
 
     def issue(self) -> str:
         """Give the tenant a new key.  One that the directory has can be a predecessor's."""
@@ -154,7 +174,7 @@ class Tenant:
             hint = 'Stop it, or see "storectl grant --list". Then repeat the command.'
             raise CommandError(f"another client has written {count} keys meanwhile", hint)
         self.session.rows(END_RETENTION, self.prefix)
-        self.session.rows("SELECT store.remove_quota(%s)", self.prefix)
+        self.session.rows(END_QUOTAS, self.prefix)
 
     def delete_directory(self) -> None:
         (self.directory / DESCRIPTION).unlink(missing_ok=True)
@@ -172,8 +192,14 @@ def add(options: Namespace) -> Exit:
     key = record["public_key"] if record and tenant.own_prefix else None
     if not tenant.own_prefix:
         tenant.check_new(keeps_keys=options.keep_keys)
+    elif session.value(WAS_DELETED, key) and not (options.new_key and options.keep_keys):
+        hint = (
+            'Run "storectl tenant delete" first. To give it back its keys and history instead,'
+            " use --new-key with --keep-keys."
+        )
+        raise CommandError(f'tenant "{tenant.name}" was deleted, but its data is here', hint)
     elif not options.new_key and key in revocation.revoked_keys(session):
-        hint = 'Finish "storectl tenant delete", or issue another certificate with --new-key.'
+        hint = "Issue another certificate with --new-key."
         raise CommandError(f'the certificate of tenant "{tenant.name}" is revoked', hint)
     elif not options.new_key and key not in revocation.keys_in(tenant.directory):
         hint = "Use the directory that has it. With --new-key, the tenant's current one is revoked."
@@ -196,7 +222,10 @@ def delete(options: Namespace) -> Exit:
     tenant = Tenant(options)
     session, name = tenant.session, tenant.name
     is_of_host = any(local.has_role(each, name) for each in tenant.members.values())
-    if not (tenant.record or is_of_host or tenant.directory.exists()) and not options.prefix:
+    if not (tenant.record or is_of_host or tenant.directory.exists()):
+        if options.prefix and (count := tenant.count_keys()):
+            hint = f"The {count} keys of {shown(tenant.prefix)} were kept."
+            raise CommandError(f'there is no role "{name}"', hint)
         report(options, {"deleted": None}, f'there is no tenant "{name}"')
         return Exit.OK
     if not (tenant.own_prefix or options.prefix):
@@ -206,10 +235,19 @@ def delete(options: Namespace) -> Exit:
         hint = 'Run "storectl grant --replicate" first, or revoke them.'
         raise CommandError(f'role "{name}" has local grants', hint)
     tenant.check_prefix()
+    guests = tenant.guests()
+    owners = sorted({grant.role for grant in guests if grant.access == "write-keys"})
+    if owners and not tenant.own_prefix:
+        hint = "Check the prefix. To delete its keys all the same, revoke those grants first."
+        raise CommandError(
+            f"other roles write to {shown(tenant.prefix)}: {', '.join(owners)}", hint
+        )
     text = f'Tenant "{name}" and the {tenant.count_keys()} keys of {shown(tenant.prefix)}'
+    for grant in guests:
+        progress(f"also revoke: {grant}")
     confirm(options, f"{text} will be deleted.")
     tenant.revoke_keys("deleted")
-    for grant in sorted(replicated.grants(session, name), key=str):
+    for grant in sorted(replicated.grants(session, name), key=str) + guests:
         replicated.revoke(session, grant)
     tenant.delete_data()
     tenant.delete_directory()
