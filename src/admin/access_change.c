@@ -59,6 +59,8 @@ access_change_set(AccessChange *change, const char *section, const char *name, B
 	int			limit = is_role ? MAX_ROLES : MAX_REVOKED_KEYS;
 	Bytes		before;
 
+	if (is_role)
+		access_scope_add(&change->roles, bytes_from_string(name));
 	if (!cluster_data_get(change->snapshot, section, bytes_from_string(name), &before))
 		before = bytes_from_string("");
 	if (bytes_compare(before, value) == 0)
@@ -102,6 +104,29 @@ submit(AccessChange *change)
 	return code == ETCD_OK;
 }
 
+/* Wait until the access worker has made a pass, and warn if it does not. */
+static void
+await_worker(AccessScope scope)
+{
+	uint64		request = access_worker_request(scope);
+	uint64		deadline = monotonic_ms() + store_request_timeout;
+
+	while (access_worker_served() < request)
+	{
+		if (monotonic_ms() >= deadline)
+		{
+			ereport(WARNING,
+					(errmsg("the roles of this server do not reflect the change yet"),
+					 errdetail("The change is committed. The access worker has not finished."),
+					 errhint("See store.problems.")));
+			return;
+		}
+		ResetLatch(MyLatch);
+		(void) latch_sleep(monotonic_ms() + WORKER_POLL_MS);
+	}
+	AcceptInvalidationMessages();
+}
+
 bool
 access_change_make(void (*edit) (AccessChange *change, void *arg), void *arg)
 {
@@ -121,33 +146,11 @@ access_change_make(void (*edit) (AccessChange *change, void *arg), void *arg)
 		if (change.refusal == NULL && (change.command.len > 0 ? submit(&change) : is_current))
 		{
 			if (change.needs_worker)
-				access_change_await_worker();
+				await_worker(change.roles);
 			return change.command.len > 0;
 		}
 		(void) api_barrier();
 	}
-}
-
-void
-access_change_await_worker(void)
-{
-	uint64		request = access_worker_request();
-	uint64		deadline = monotonic_ms() + store_request_timeout;
-
-	while (access_worker_served() < request)
-	{
-		if (monotonic_ms() >= deadline)
-		{
-			ereport(WARNING,
-					(errmsg("the roles of this server do not reflect the change yet"),
-					 errdetail("The change is committed. The access worker has not finished."),
-					 errhint("See store.problems.")));
-			return;
-		}
-		ResetLatch(MyLatch);
-		(void) latch_sleep(monotonic_ms() + WORKER_POLL_MS);
-	}
-	AcceptInvalidationMessages();
 }
 
 Datum
@@ -155,6 +158,6 @@ store_await_access(PG_FUNCTION_ARGS)
 {
 	api_check_member("store.await_access()");
 	(void) api_barrier();
-	access_change_await_worker();
+	await_worker(ALL_ROLES);
 	PG_RETURN_VOID();
 }

@@ -18,6 +18,7 @@ typedef struct AccessChange
 	StringInfoData command;
 	bool		takes_away;		/* some client may lose access */
 	bool		needs_worker;	/* a role or a login changes on this server */
+	AccessScope roles;			/* whose records were edited */
 	const char *refusal;		/* if set, the edit is refused with this SQLSTATE and hint */
 	int			sqlstate;
 	const char *hint;
@@ -38,8 +39,5 @@ extern void access_change_set(AccessChange *change, const char *section, const c
 
 /* Revoke a key (certificate_key.h), unless it is revoked already. */
 extern void access_change_revoke(AccessChange *change, const char *key, const char *reason);
-
-/* Wait until the access worker has made a pass, and warn if it does not. */
-extern void access_change_await_worker(void);
 
 #endif							/* STORE_ACCESS_CHANGE_H */

@@ -13,6 +13,7 @@
 #include "common/compat.h"
 #include "common/hashfn.h"
 #include "ipc/node_status.h"
+#include "miscadmin.h"
 #include "storage/ipc.h"
 #include "storage/proc.h"
 #include "utils/builtins.h"
@@ -22,6 +23,7 @@ typedef struct Requests
 {
 	pg_atomic_uint64 requested;
 	pg_atomic_uint64 served;
+	AccessScope scope;			/* protected by the lock of the logins */
 } Requests;
 
 static Login *logins = NULL;	/* by process number */
@@ -100,11 +102,39 @@ login_password_of(const char *role)
 	return hash;
 }
 
-uint64
-access_worker_request(void)
+void
+access_scope_add(AccessScope *scope, Bytes role)
 {
-	uint64		request = pg_atomic_add_fetch_u64(&requests->requested, 1);
+	if (role.length >= NAMEDATALEN ||
+		(scope->role[0] != '\0' && bytes_compare(bytes_from_string(scope->role), role) != 0))
+		scope->is_all = true;
+	else if (role.length > 0)
+		memcpy(scope->role, role.data, role.length);
+}
 
+uint64
+access_worker_take_requests(AccessScope *scope)
+{
+	uint64		request;
+
+	LWLockAcquire(lock, LW_EXCLUSIVE);
+	*scope = requests->scope;
+	requests->scope = (AccessScope) {0};
+	request = access_worker_requested();
+	LWLockRelease(lock);
+	return request;
+}
+
+uint64
+access_worker_request(AccessScope scope)
+{
+	uint64		request;
+
+	LWLockAcquire(lock, LW_EXCLUSIVE);
+	requests->scope.is_all |= scope.is_all;
+	access_scope_add(&requests->scope, bytes_from_string(scope.role));
+	request = pg_atomic_add_fetch_u64(&requests->requested, 1);
+	LWLockRelease(lock);
 	status_wake(status_worker_pid(WORKER_ACCESS) != 0 ? WORKER_ACCESS : WORKER_LAUNCHER);
 	return request;
 }

@@ -15,6 +15,7 @@
 #ifndef STORE_LOGINS_H
 #define STORE_LOGINS_H
 
+#include "common/bytes.h"
 #include "common/shared_memory.h"
 #include "protocol/certificate_key.h"
 #include "protocol/role_record.h"
@@ -44,8 +45,23 @@ extern bool login_read(int number, Login *login);
 extern uint64 login_password_hash(const char *verifier);
 extern uint64 login_password_of(const char *role);
 
+/* Which roles a pass has to compare.  All zeros stands for none. */
+typedef struct AccessScope
+{
+	bool		is_all;
+	char		role[NAMEDATALEN];
+} AccessScope;
+
+#define ALL_ROLES	((AccessScope) {.is_all = true})
+
+/* Add a role to a scope.  Two roles make it that of all. */
+extern void access_scope_add(AccessScope *scope, Bytes role);
+
 /* Have the access worker make a pass.  Returns the number of the request. */
-extern uint64 access_worker_request(void);
+extern uint64 access_worker_request(AccessScope scope);
+
+/* Return the number of the last request, with the scope of those since the previous call. */
+extern uint64 access_worker_take_requests(AccessScope *scope);
 
 /* Return the number of the last request, and of the last that a pass has served. */
 extern uint64 access_worker_requested(void);

@@ -42,6 +42,7 @@ typedef struct Change
 const EtcdError ACCESS_CONFLICT = {ETCD_ABORTED, "store: access was changed concurrently"};
 
 static bool has_changed = false;
+static AccessScope changed_roles;
 
 RoleRecord *
 access_get_role(Snapshot snapshot, const char *name)
@@ -147,6 +148,13 @@ begin_generation(uint64 index)
 	cluster_data_put(GENERATION_SECTION, GENERATION_NAME, (Bytes) {buf.data, buf.len});
 }
 
+static void
+announce_change(void)
+{
+	CacheInvalidateRelcacheByRelid(table_oid("cluster_data"));
+	has_changed = true;
+}
+
 const EtcdError *
 access_apply(Bytes command, uint64 index)
 {
@@ -178,10 +186,12 @@ access_apply(Bytes command, uint64 index)
 			cluster_data_put(change->section, change->name, change->after);
 		else
 			(void) cluster_data_delete(change->section, change->name);
+		if (strcmp(change->section, ACCESS_ROLE_SECTION) == 0)
+			access_scope_add(&changed_roles, change->name);
 	}
 	if (is_new_generation)
 		begin_generation(index);
-	access_invalidate();
+	announce_change();
 	return NULL;
 }
 
@@ -189,15 +199,17 @@ access_apply(Bytes command, uint64 index)
 void
 access_invalidate(void)
 {
-	CacheInvalidateRelcacheByRelid(table_oid("cluster_data"));
-	has_changed = true;
+	changed_roles = ALL_ROLES;
+	announce_change();
 }
 
 bool
-access_take_change(void)
+access_take_change(AccessScope *scope)
 {
 	bool		result = has_changed;
 
+	*scope = changed_roles;
+	changed_roles = (AccessScope) {0};
 	has_changed = false;
 	return result;
 }

@@ -18,6 +18,7 @@
 #define STORE_ACCESS_STORE_H
 
 #include "common/store.h"
+#include "ipc/logins.h"
 #include "lib/stringinfo.h"
 #include "protocol/etcd_request.h"
 #include "protocol/role_record.h"
@@ -50,7 +51,7 @@ extern const EtcdError *access_apply(Bytes command, uint64 index);
 /* Make them do so without a change. */
 extern void access_invalidate(void);
 
-/* Tell whether this process has done either since the last call. */
-extern bool access_take_change(void);
+/* Tell whether this process has done either since the last call, and for which roles. */
+extern bool access_take_change(AccessScope *scope);
 
 #endif							/* STORE_ACCESS_STORE_H */

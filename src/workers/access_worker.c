@@ -8,9 +8,10 @@
  * and as a member of the groups that hold the privileges of its grants.  That is DDL, which can
  * wait for a lock or fail for reasons of this server alone, so the apply worker cannot do it.
  *
- * Each pass compares everything, and remembers nothing.  It writes the revocation list, ends the
- * sessions whose login is no longer accepted, and then corrects one role per transaction.  The
- * rules for that, with the guards of the threat model, are in sql/schema/cluster_roles.sql.
+ * A pass writes the revocation list, ends the sessions whose login is no longer accepted, and then
+ * corrects one role per transaction.  The rules for that, with the guards of the threat model, are
+ * in sql/schema/cluster_roles.sql.  It compares all roles, unless the previous pass of this process
+ * left none to correct and only one has changed since.
  *
  * The launcher starts the worker when a pass is requested, and it exits when it has been idle
  * for a while.  It does not run before the member has caught up, or while it is damaged: it would
@@ -192,20 +193,10 @@ is_in_step(const RoleState *role, uint32 login_groups)
 		login_password_of(role->name) == login_password_hash(record->verifier);
 }
 
-/* Return a list of RoleState, in the current memory context. */
-static List *
-find_differences(void)
+static void
+enter_all_roles(HTAB *roles)
 {
-	HASHCTL		control = {
-		.keysize = NAMEDATALEN, .entrysize = sizeof(RoleState), .hcxt = CurrentMemoryContext
-	};
-	HTAB	   *roles = hash_create("store roles", 64, &control,
-									HASH_ELEM | HASH_STRINGS | HASH_CONTEXT);
 	List	   *records = access_list_roles(GetActiveSnapshot());
-	uint32		login_groups = 0;
-	List	   *differing = NIL;
-	HASH_SEQ_STATUS scan;
-	RoleState  *role;
 	ListCell   *lc;
 
 	foreach_ptr(const RoleRecord, record, records)
@@ -213,9 +204,51 @@ find_differences(void)
 	foreach(lc, roles_with_mark())
 		(void) enter_role(roles, GetUserNameFromId(lfirst_oid(lc), true));
 	for (int group = GRANT_READ; group < N_GROUPS; group++)
-	{
 		enter_members(roles, group);
-		if (group > LAST_GRANT_KIND && OidIsValid(find_group(group)))
+}
+
+static void
+enter_one_role(HTAB *roles, const char *name)
+{
+	RoleState  *role = enter_role(roles, name);
+	Datum		oid = ObjectIdGetDatum(get_role_oid(name, true));
+	CatCList   *groups = SearchSysCacheList1(AUTHMEMMEMROLE, oid);
+
+	role->record = access_get_role(GetActiveSnapshot(), name);
+	for (int group = GRANT_READ; group < N_GROUPS; group++)
+	{
+		Oid			wanted = find_group(group);
+
+		for (int i = 0; i < groups->n_members; i++)
+		{
+			if (((Form_pg_auth_members) GETSTRUCT(&groups->members[i]->tuple))->roleid == wanted)
+				role->groups |= 1 << group;
+		}
+	}
+	ReleaseSysCacheList(groups);
+}
+
+/* Return a list of RoleState, in the current memory context. */
+static List *
+find_differences(const AccessScope *scope)
+{
+	HASHCTL		control = {
+		.keysize = NAMEDATALEN, .entrysize = sizeof(RoleState), .hcxt = CurrentMemoryContext
+	};
+	HTAB	   *roles = hash_create("store roles", 64, &control,
+									HASH_ELEM | HASH_STRINGS | HASH_CONTEXT);
+	uint32		login_groups = 0;
+	List	   *differing = NIL;
+	HASH_SEQ_STATUS scan;
+	RoleState  *role;
+
+	if (scope->is_all)
+		enter_all_roles(roles);
+	else
+		enter_one_role(roles, scope->role);
+	for (int group = GROUP_OF_CERTIFICATES; group < N_GROUPS; group++)
+	{
+		if (OidIsValid(find_group(group)))
 			login_groups |= 1 << group;
 	}
 
@@ -335,7 +368,7 @@ try_correcting(const RoleState *role)
 
 /* Returns whether all roles are in step. */
 static bool
-make_pass(bool is_first)
+make_pass(const AccessScope *scope, bool is_first)
 {
 	MemoryContext context = CurrentMemoryContext;
 	List	   *differing = NIL;
@@ -349,7 +382,7 @@ make_pass(bool is_first)
 		enforce_logins();
 		if (is_first)
 			run_query("SELECT store_internal.sync_groups()", 0, NULL);
-		differing = find_differences();
+		differing = find_differences(scope);
 	}
 	worker_commit();
 
@@ -377,17 +410,19 @@ store_access_main(Datum arg)
 {
 	MemoryContext context = AllocSetContextCreate(TopMemoryContext, "store access worker",
 												  ALLOCSET_DEFAULT_SIZES);
+	bool		is_done = false;
 
 	/* What a crash loses is made again by the pass that follows every start. */
 	worker_start(WORKER_ACCESS, "off");
 	for (bool is_first = true; may_run(); is_first = false)
 	{
-		uint64		request = access_worker_requested();
-		bool		is_done;
+		AccessScope scope;
+		uint64		request = access_worker_take_requests(&scope);
 		uint64		until_ms;
 
+		scope.is_all |= !is_done;
 		MemoryContextSwitchTo(context);
-		is_done = make_pass(is_first);
+		is_done = make_pass(&scope, is_first);
 		MemoryContextSwitchTo(TopMemoryContext);
 		MemoryContextReset(context);
 		if (may_run())

@@ -259,6 +259,7 @@ publish_floor(uint64 floor)
 static void
 publish(const WatchSet *changes)
 {
+	AccessScope changed_roles;
 	bool		new_term = (pg_atomic_read_u64(&progress->applied_term) != worker.applied_term);
 
 	deletion_publish();
@@ -294,8 +295,8 @@ publish(const WatchSet *changes)
 	}
 	if (new_term)
 		status_wake(WORKER_RAFT);
-	if (access_take_change())
-		(void) access_worker_request();
+	if (access_take_change(&changed_roles))
+		(void) access_worker_request(changed_roles);
 }
 
 /* Return how many entries make a batch: one, if one could not be read, to take none with it. */
@@ -503,7 +504,7 @@ read_tables(void *arg)
 	history_open();
 	housekeeping_open();
 	if (access_worker_has_work())
-		(void) access_worker_request();
+		(void) access_worker_request(ALL_ROLES);
 	opening->last_event = state_machine_last_event();
 	opening->loss = state_machine_loss(&opening->position, opening->last_event);
 	opening->registered = table_query_number("SELECT 1::pg_catalog.int8 FROM store.resources"
