@@ -28,11 +28,15 @@ fuzz_one(const char *data, Size length)
 	char	   *string = pnstrdup(data, length);
 	Token		token;
 	Token		signed_part;
+	const char *rest;
 
 	if (!parse_token(string, &token))
 		return;
 	REQUIRE(token.name[0] != '\0' && token.claims.data == string);
-	REQUIRE(token.claims.length + 1 + strlen(token.signature) == strlen(string));
+
+	/* Only the keys of the client's certificate can follow the signature. */
+	rest = string + token.claims.length + 1 + strlen(token.signature);
+	REQUIRE(rest <= string + strlen(string) && (*rest == '\0' || *rest == ETCD_KEYS_SEPARATOR));
 
 	/* The signature covers everything that the token claims. */
 	REQUIRE(parse_token(psprintf("%.*s.", (int) token.claims.length, string), &signed_part));

@@ -125,11 +125,11 @@ is(as(own => 'SELECT count(*) FROM store.keys'), 1, "a record can grant to the h
 is(sql(q{SELECT roleid::regrole FROM pg_auth_members WHERE member = 'own'::regrole}),
 	'store_access_backup', 'but not change how it logs in');
 sql(q{SELECT store.drop_role('own')});
-sql('CREATE ROLE store_access_monitor IN ROLE pg_read_all_data');
-sql(q{SELECT store.grant_access('app', 'monitor')});
+sql('CREATE ROLE store_access_write IN ROLE pg_read_all_data');
+sql(q{SELECT store.grant_access('app', 'write')});
 is(sql(q{SELECT pg_has_role('app', 'pg_read_all_data', 'MEMBER')}),
 	'f', "a role joins no group that is the host's own");
-sql('DROP ROLE store_access_monitor; SELECT store.await_access()');
+sql('DROP ROLE store_access_write; SELECT store.await_access()');
 
 # Attributes and predefined roles.
 my $hostile = q{forged"; ALTER ROLE app SUPERUSER; --};

@@ -432,8 +432,8 @@ def replicate(options: Namespace) -> Exit:
 
 
 def run(options: Namespace) -> Exit:
-    options.role, options.access, *surplus = [*options.words, None, None]
-    if any(surplus) or options.access not in (None, *SCOPES):
+    options.role, options.access = [*options.words, None, None][:2]
+    if len(options.words) > 2 or options.access not in (None, *SCOPES):
         hint = f"Name a role, and one of: {', '.join(SCOPES)}."
         raise CommandError(f'invalid access "{" ".join(options.words[1:])}"', hint, Exit.USAGE)
     action = show if options.list else drop if options.drop else None

@@ -145,7 +145,8 @@ class Tenant:
         return revocation.keys_in(self.directory)[0]
 
     def revoke_keys(self, reason: str) -> None:
-        keys = {*revocation.keys_in(self.directory), self.record and self.record["public_key"]}
+        bound: str | None = self.record["public_key"] if self.record else None
+        keys = {*revocation.keys_in(self.directory), bound}
         reason = f'tenant "{self.name}" was {reason}'
         revocation.revoke(self.session, self.authority, sorted(filter(None, keys)), reason)
 
