@@ -192,6 +192,9 @@ class Episode:
             self.fill(self.prefixes[0])
             self.storectl("tenant", "delete", self.tenant)
             self.forget(self.tenant)
+            self.model.grants[self.app] -= {
+                (access, self.prefixes[0]) for access in ("read-keys", "write-keys")
+            }
 
     def rotate(self) -> None:
         """Afterwards a member may be wiped, and get the directory that trusts both CAs."""
