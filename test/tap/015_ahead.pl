@@ -5,6 +5,7 @@
 use strict;
 use warnings;
 
+use Cwd ();
 use IPC::Run;
 use PostgreSQL::Test::Utils;
 use StoreCluster;
@@ -63,11 +64,12 @@ sub kill_others
 	$leader->poll_query_until('postgres', q{SELECT clock_timestamp() < now() + '400 ms'
 		FROM store.put(} . StoreCluster::configmap($name, 1) . ')') or die 'no write is fast';
 
-	# A raft worker outlives its postmaster for a moment, and could still acknowledge.
-	my @workers = map { $_->safe_psql('postgres', $RAFT_WORKER) } @others;
+	# A raft worker outlives its postmaster for a moment, and could still acknowledge.  If it
+	# alone were killed, another process could wait forever for a lock that it held.
+	my %directories = map { Cwd::realpath($_->data_dir) => 1 } @others;
 
 	$cluster->kill9(@others);
-	kill 'KILL', @workers;
+	kill 'KILL', map { m{(\d+)} } grep { $directories{ readlink($_) // '' } } glob '/proc/*/cwd';
 	return;
 }
 
