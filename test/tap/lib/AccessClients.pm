@@ -9,9 +9,12 @@ use Exporter qw(import);
 use InitCluster qw(port etcd_url);
 use JSON::PP;
 use MIME::Base64;
+use StoreCluster;
 use Storectl qw(capture);
 
 our @EXPORT_OK = qw(curl etcd key put_key login psql_as);
+
+my ($CURL_REFUSED, $UNAVAILABLE) = (7, 14);
 
 sub curl
 {
@@ -24,14 +27,21 @@ sub curl
 
 sub key { my ($text) = @_; return encode_base64($text, '') }
 
-# Return the response to a request, as a hash.  An error has "code" and "message".
+# Return the response to a request, as a hash.  An error has "code" and "message".  As etcd's
+# clients do, repeat the request while the member is unavailable, as during an election.
 sub etcd
 {
 	my ($directory, $member, $method, %request) = @_;
-	my (undef, $out, $err) =
-	  capture(curl($directory, $member, "/v3/$method", '--data', encode_json(\%request)));
+	my $response;
 
-	return $out ? decode_json($out) : { code => 'TLS', message => $err };
+	StoreCluster::poll("member $member to serve", sub {
+		my ($status, $out, $err) =
+		  capture(curl($directory, $member, "/v3/$method", '--data', encode_json(\%request)));
+
+		$response = $out ? decode_json($out) : { code => 'TLS', message => $err };
+		return $status ne $CURL_REFUSED && ($response->{code} // 0) ne $UNAVAILABLE;
+	});
+	return $response;
 }
 
 # Return the status code.
