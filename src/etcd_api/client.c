@@ -77,7 +77,7 @@ client_check_can_act(const char *name, Oid role)
 	if (member_can_set_role(GetUserId(), role))
 		return NULL;
 
-	/* Nobody could grant each new role of the cluster to the endpoint on all members. */
+	/* The endpoint's role needs no membership in a role that the access worker has created. */
 	if (client_is_endpoint_role(GetUserId()) && access_of(role)->is_marked)
 		return NULL;
 	return refuse_role(name, psprintf("it was not granted to \"%s\" (store.etcd_role)",

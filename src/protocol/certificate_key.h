@@ -4,7 +4,7 @@
  *	  The name by which a certificate is revoked.
  *
  * That is the SHA-256 hash of its public key (SubjectPublicKeyInfo), in hexadecimal.  A serial
- * number would not do: renewal keeps the private key, so whoever has copied that key can use all
+ * number would not do: renewal keeps the private key, so a leaked copy of that key works with all
  * certificates that were ever issued for it.  The key of a CA stands for all that it has signed.
  *
  * store-etcd is built without PostgreSQL's headers, so this file is plain C.

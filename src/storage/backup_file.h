@@ -42,7 +42,7 @@ typedef struct BackupOrigin
 	KeptHistory history;		/* zero if it has none */
 } BackupOrigin;
 
-/* Which password verifiers a file gets, as bits.  Without them, nobody has a password in it. */
+/* Which password verifiers a file gets, as bits.  The writer omits the others. */
 typedef enum BackupSecrets
 {
 	SECRETS_OF_ETCD_USERS = 1,
