@@ -44,12 +44,19 @@ access_change_check(const char *function)
 	api_require_version(ACCESS_VERSION, function);
 }
 
+void
+access_change_refuse(AccessChange *change, int sqlstate, const char *message, const char *hint)
+{
+	change->refusal = message;
+	change->sqlstate = sqlstate;
+	change->hint = hint;
+}
+
 static void
 refuse_excess(AccessChange *change, const char *message)
 {
-	change->refusal = message;
-	change->sqlstate = ERRCODE_PROGRAM_LIMIT_EXCEEDED;
-	change->hint = "Remove some that are no longer needed.";
+	access_change_refuse(change, ERRCODE_PROGRAM_LIMIT_EXCEEDED, message,
+						 "Remove some that are no longer needed.");
 }
 
 void

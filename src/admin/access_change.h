@@ -33,6 +33,10 @@ extern void access_change_check(const char *function);
  */
 extern bool access_change_make(void (*edit) (AccessChange *change, void *arg), void *arg);
 
+/* Refuse the edit.  The error is raised only if the records were the current ones. */
+extern void access_change_refuse(AccessChange *change, int sqlstate, const char *message,
+								 const char *hint);
+
 /* Replace a record, or delete it if the value is empty. */
 extern void access_change_set(AccessChange *change, const char *section, const char *name,
 							  Bytes value);

@@ -205,14 +205,6 @@ new_record(const AccessChange *change, const char *name)
 }
 
 static void
-refuse(AccessChange *change, int sqlstate, const char *message, const char *hint)
-{
-	change->refusal = message;
-	change->sqlstate = sqlstate;
-	change->hint = hint;
-}
-
-static void
 save(AccessChange *change, const RoleRecord *record)
 {
 	bool		is_empty = record->login == ROLE_OF_HOST && record->grants == NIL;
@@ -238,10 +230,10 @@ put_role(AccessChange *change, void *arg)
 
 	if ((record != NULL ? record->login == ROLE_OF_HOST : is_role_of_host(name)) &&
 		!request->adopts)
-		refuse(change, ERRCODE_DUPLICATE_OBJECT,
-			   psprintf("role \"%s\" exists, but the cluster does not manage it", name),
-			   "store.grant_access() can grant to it as it is. To have the cluster manage it, "
-			   "pass adopt => true, and then call store.adopt_role() on each member.");
+		access_change_refuse(change, ERRCODE_DUPLICATE_OBJECT,
+							 psprintf("role \"%s\" exists, but the cluster does not manage it", name),
+							 "store.grant_access() can grant to it as it is. To have the cluster manage it, "
+							 "pass adopt => true, and then call store.adopt_role() on each member.");
 	change->takes_away = record != NULL;
 	change->needs_worker = true;
 	if (record == NULL)
@@ -296,9 +288,9 @@ add_grants(AccessChange *change, void *arg)
 	uint32		kinds;
 
 	if (record == NULL && !is_role_of_host(request->role))
-		refuse(change, ERRCODE_UNDEFINED_OBJECT,
-			   psprintf("role \"%s\" does not exist", request->role),
-			   "Create it with store.put_role().");
+		access_change_refuse(change, ERRCODE_UNDEFINED_OBJECT,
+							 psprintf("role \"%s\" does not exist", request->role),
+							 "Create it with store.put_role().");
 	if (record == NULL)
 		record = new_record(change, request->role);
 	kinds = role_grant_kinds(record);
@@ -315,9 +307,9 @@ add_grants(AccessChange *change, void *arg)
 			existing->history_start = grant->history_start;
 	}
 	if (list_length(record->grants) > ROLE_MAX_GRANTS)
-		refuse(change, ERRCODE_PROGRAM_LIMIT_EXCEEDED,
-			   psprintf("a role cannot have more than %d grants", ROLE_MAX_GRANTS),
-			   "Use wider scopes, or several roles.");
+		access_change_refuse(change, ERRCODE_PROGRAM_LIMIT_EXCEEDED,
+							 psprintf("a role cannot have more than %d grants", ROLE_MAX_GRANTS),
+							 "Use wider scopes, or several roles.");
 	change->needs_worker = kinds != role_grant_kinds(record);
 	save(change, record);
 }
@@ -333,10 +325,10 @@ remove_grants(AccessChange *change, void *arg)
 	if (record == NULL || find_grant(record, named) == NULL)
 		return;
 	if (named->access == GRANT_MONITOR && (kinds & (1 << GRANT_ADMIN)) != 0)
-		refuse(change, ERRCODE_INVALID_GRANT_OPERATION,
-			   psprintf("cannot revoke monitoring from administrator %s",
-						quote_identifier(record->name)),
-			   "Revoke the admin grant.");
+		access_change_refuse(change, ERRCODE_INVALID_GRANT_OPERATION,
+							 psprintf("cannot revoke monitoring from administrator %s",
+									  quote_identifier(record->name)),
+							 "Revoke the admin grant.");
 	foreach_ptr(const AccessGrant, grant, request->grants)
 		record->grants = list_delete_ptr(record->grants, find_grant(record, grant));
 	change->takes_away = true;

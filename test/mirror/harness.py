@@ -8,7 +8,7 @@ import unittest
 from pathlib import Path
 
 from storectl.database import Session
-from storectl.etcd.messages import prefix_end
+from storectl.keys import prefix_end
 from storectl.mirror.target import Conflict, Target
 
 TIMEOUT = int(os.environ.get("PG_TEST_TIMEOUT_DEFAULT", "180"))

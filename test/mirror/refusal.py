@@ -10,7 +10,8 @@ from http.client import HTTPConnection
 from harness import MirrorCase
 from storectl.errors import CommandError
 from storectl.etcd.client import MIRROR_RECORDS, Etcd
-from storectl.etcd.messages import delete, pb, prefix_end, put
+from storectl.etcd.messages import delete, pb, put
+from storectl.keys import prefix_end
 from storectl.mirror.target import Conflict
 
 REFUSAL = "is a read-only mirror: .* --cutover or --remove"

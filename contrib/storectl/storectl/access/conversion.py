@@ -12,10 +12,11 @@ from dataclasses import dataclass, field
 from psycopg2.sql import SQL, Identifier
 
 from storectl.access import local, replicated
-from storectl.access.scope import NO_END, OF_KEYS, Grant
+from storectl.access.scope import OF_KEYS, Grant
 from storectl.bundle import CERTIFICATE_GROUP, PASSWORD_GROUP, PEER_ROLE
 from storectl.database import Row, Session
 from storectl.errors import CommandError
+from storectl.keys import NO_END
 
 SETTINGS = "SET bytea_output = hex"
 # A grant has the same policy on the current state and on the history.  Privileges count too.

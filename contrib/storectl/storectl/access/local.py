@@ -82,7 +82,7 @@ def check_role(sessions: dict[str, Session], role: str, *, creates: bool) -> Non
 
 
 def check_takeover(sessions: dict[str, Session], role: str) -> None:
-    """Before a password is set: a role of that name may be somebody else's on one server."""
+    """Before a password is set: a role of that name may have another purpose on one server."""
     query = "SELECT true FROM store.member_config WHERE kind = 'role' AND name = %s"
     having = {name: session for name, session in sessions.items() if has_role(session, role)}
     for name, session in having.items():

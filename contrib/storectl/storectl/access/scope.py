@@ -3,19 +3,14 @@
 from dataclasses import dataclass, fields
 
 from storectl.database import Row
+from storectl.keys import NO_END, prefix_end
 
 OF_OBJECTS = ("read", "write")
 OF_KEYS = ("read-keys", "write-keys")
-NO_END = b"\0"
 
 
 def shown(key: bytes) -> str:
     return key.decode(errors="backslashreplace")
-
-
-def end_of_prefix(prefix: bytes) -> bytes:
-    end = prefix.rstrip(b"\xff")
-    return end[:-1] + bytes([end[-1] + 1]) if end else NO_END
 
 
 @dataclass(frozen=True)
@@ -48,7 +43,7 @@ class Grant:
     def scope(self) -> str:
         """Describe the scope, as the options of "storectl grant" would."""
         if self.access in OF_KEYS:
-            if self.range_end in (None, end_of_prefix(self.key)):
+            if self.range_end in (None, prefix_end(self.key)):
                 return f"--prefix {shown(self.key)}" if self.key else ""
             end = "--from-key" if self.range_end == NO_END else "--range-end "
             return f"--key {shown(self.key)} {end}{shown((self.range_end or b'').strip(NO_END))}"
@@ -64,8 +59,8 @@ class Grant:
     def is_in(self, prefix: bytes) -> bool:
         """Tell whether the grant concerns only keys with this prefix, which ends with a slash."""
         if self.access in OF_KEYS:
-            end = self.range_end or end_of_prefix(self.key)
-            return self.key.startswith(prefix) and NO_END != end <= end_of_prefix(prefix)
+            end = self.range_end or prefix_end(self.key)
+            return self.key.startswith(prefix) and NO_END != end <= prefix_end(prefix)
         return self.origin not in (None, "sql") and f"{self.origin}/".encode().startswith(prefix)
 
     def __str__(self) -> str:

@@ -38,11 +38,12 @@ from psycopg2.extensions import encrypt_password
 from storectl import arguments
 from storectl.access import conversion, local, replicated
 from storectl.access.local import DROP_OWNED
-from storectl.access.scope import OF_KEYS, Grant, end_of_prefix, shown
+from storectl.access.scope import OF_KEYS, Grant, shown
 from storectl.cluster import member_list
 from storectl.cluster.survey import Survey
 from storectl.database import Login, Session, connect
 from storectl.errors import SUPERUSER_HINT, CommandError, Exit
+from storectl.keys import prefix_end
 from storectl.output import Table, confirm, progress, report, warn
 
 # The options that each kind of access accepts, named like the arguments of its SQL function.
@@ -262,7 +263,7 @@ def refuse_reuse(session: Session, wanted: Grant, create_revision: int) -> None:
     """Recognize a tenant that was deleted by hand, and whose name is now used again."""
     if wanted.access not in OF_KEYS or replicated.grants(session, wanted.role):
         return
-    end = wanted.range_end or end_of_prefix(wanted.key)
+    end = wanted.range_end or prefix_end(wanted.key)
     if session.value(WAS_EMPTIED, wanted.key, end, create_revision):
         delete = f"storectl tenant delete {wanted.role} --prefix {shown(wanted.key)}"
         raise CommandError(

@@ -10,8 +10,8 @@
 
 The file is the same as that of "etcdctl snapshot save".  It holds resources,
 keys, leases, etcd users, the replicated roles and grants, revoked certificates
-and optionally the history.  Restoring requires a superuser, and a cluster or a first member without
-data.  If it is interrupted, repeat it.
+and optionally the history.  Restoring requires a superuser, and a cluster or a
+first member without data.  If it is interrupted, repeat it.
 
 With --prefix, only the etcd keys of one tenant are saved.  They are restored into
 a live store, from such a file, a full snapshot or the history.  That needs the

@@ -22,13 +22,14 @@ import psycopg2.errors
 
 from storectl import arguments
 from storectl.access import local, replicated, revocation
-from storectl.access.scope import Grant, end_of_prefix, shown
+from storectl.access.scope import Grant, shown
 from storectl.bundle import DESCRIPTION, check_name
 from storectl.cluster.survey import Survey
 from storectl.database import Login, Row, Session, connect
 from storectl.errors import SUPERUSER_HINT, CommandError, Exit
 from storectl.etcd import calls
 from storectl.etcd.messages import pb
+from storectl.keys import prefix_end
 from storectl.output import Table, confirm, progress, report, warn
 from storectl.pki import issuing
 
@@ -107,7 +108,7 @@ class Tenant:
 
     def count_keys(self) -> int:
         calls.await_deletion(self.session, self.prefix)
-        return int(self.session.value(COUNT, self.prefix, end_of_prefix(self.prefix)))
+        return int(self.session.value(COUNT, self.prefix, prefix_end(self.prefix)))
 
     def check_prefix(self) -> None:
         for row in self.session.rows(TENANTS):
@@ -161,7 +162,7 @@ class Tenant:
         self.session.rows("SELECT store.set_quota(%s, %s, %s::text)", self.prefix, keys, size)
 
     def delete_data(self) -> None:
-        request = pb.DeleteRangeRequest(key=self.prefix, range_end=end_of_prefix(self.prefix))
+        request = pb.DeleteRangeRequest(key=self.prefix, range_end=prefix_end(self.prefix))
         query = "SELECT store_internal.etcd_call(%s, %s) AS answer"
         (row,) = self.session.run_long(
             "deleting the keys", query, "KV/DeleteRange", request.SerializeToString()

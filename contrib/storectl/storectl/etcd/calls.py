@@ -7,7 +7,8 @@ from collections.abc import Sequence
 from storectl.database import Session
 from storectl.errors import CommandError, Exit, MemberError
 from storectl.etcd.client import MIRROR_RECORDS, shown, status_error
-from storectl.etcd.messages import Message, classes_of, prefix_end
+from storectl.etcd.messages import Message, classes_of
+from storectl.keys import prefix_end
 
 RETRYABLE_CODES = (4, 14)  # DEADLINE_EXCEEDED and UNAVAILABLE
 NOT_FOUND, PERMISSION_DENIED, FAILED_PRECONDITION = 5, 7, 9

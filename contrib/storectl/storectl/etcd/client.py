@@ -10,7 +10,8 @@ from typing import Any
 import grpc
 
 from storectl.errors import CommandError, Exit
-from storectl.etcd.messages import Message, classes_of, prefix_end, put
+from storectl.etcd.messages import Message, classes_of, put
+from storectl.keys import prefix_end
 from storectl.output import printable, warn
 
 log = logging.getLogger(__name__)

@@ -89,9 +89,3 @@ def put(key: bytes, **fields: object) -> Message:
 
 def delete(key: bytes, range_end: bytes | None = None) -> Message:
     return pb.Op(delete={"key": key, "range_end": range_end})
-
-
-def prefix_end(prefix: bytes) -> bytes:
-    """Return the range_end that selects all keys with a prefix."""
-    end = prefix.rstrip(b"\xff")
-    return end[:-1] + bytes([end[-1] + 1]) if end else b"\0"

@@ -11,7 +11,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from storectl.etcd.messages import Message, delete, prefix_end, put
+from storectl.etcd.messages import Message, delete, put
+from storectl.keys import prefix_end
 from storectl.kube.client import Object
 from storectl.kube.discovery import Resource
 from storectl.mirror.api_objects import HEAD_BYTES, Entry, directory, stamp_of

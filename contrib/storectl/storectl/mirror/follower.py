@@ -14,7 +14,8 @@ import psycopg2
 from storectl.database import connect, describe, is_unavailable
 from storectl.errors import CommandError, Exit
 from storectl.etcd.client import Compacted, Etcd, shown
-from storectl.etcd.messages import Message, delete, prefix_end, put
+from storectl.etcd.messages import Message, delete, put
+from storectl.keys import prefix_end
 from storectl.mirror import comparison, revisions
 from storectl.mirror.feed import Feed
 from storectl.mirror.target import UNVERIFIED, Conflict, Target, size_of

@@ -19,7 +19,8 @@ from storectl.database import Session
 from storectl.errors import CommandError
 from storectl.etcd.calls import EtcdCalls, await_deletion, decode
 from storectl.etcd.client import MIRROR_RECORDS, shown
-from storectl.etcd.messages import COMPARE_VALUE, Message, delete, pb, prefix_end, put
+from storectl.etcd.messages import COMPARE_VALUE, Message, delete, pb, put
+from storectl.keys import prefix_end
 
 BATCH_OPS = 120
 FLUSH_BYTES = 2_000_000

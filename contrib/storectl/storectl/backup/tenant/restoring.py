@@ -29,7 +29,8 @@ from storectl.database import Session
 from storectl.errors import CommandError, Exit
 from storectl.etcd.calls import EtcdCalls, FailedPrecondition, await_deletion, call, decode
 from storectl.etcd.client import shown
-from storectl.etcd.messages import Message, delete, pb, prefix_end, put
+from storectl.etcd.messages import Message, delete, pb, put
+from storectl.keys import prefix_end
 from storectl.output import Table, confirm, progress, report, warn
 
 BATCH_REQUESTS = 100

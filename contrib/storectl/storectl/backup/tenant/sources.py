@@ -11,8 +11,8 @@ from storectl.database import Session
 from storectl.errors import CommandError, Exit
 from storectl.etcd.calls import call
 from storectl.etcd.client import shown
-from storectl.etcd.messages import prefix_end
 from storectl.history.subject import warn_of_missing_zone
+from storectl.keys import prefix_end
 
 # Fewer than 100 MB, even of the largest values that etcd's defaults allow.
 PAGE_KEYS = 64

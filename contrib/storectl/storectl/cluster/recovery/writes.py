@@ -138,9 +138,8 @@ def read_position(session: Session, writes: Writes) -> None:
 def read_records(session: Session, writes: Writes) -> None:
     writes.digests[LEASE] = session.value(LEASE_DIGEST)
     for row in session.rows(RECORD_DIGESTS):
-        writes.digests[QUOTA if row["is_quota"] else ACCESS if row["is_access"] else AUTH] = row[
-            "sum"
-        ]
+        table = QUOTA if row["is_quota"] else ACCESS if row["is_access"] else AUTH
+        writes.digests[table] = row["sum"]
     for row in session.rows(JUMPS):
         base = int.from_bytes(row["base"], "big")
         writes.jumps[base] = int.from_bytes(row["last"], sys.byteorder)
