@@ -191,6 +191,31 @@ is(state_of("SELECT store.$_->[0]"), $_->[1], "refused: $_->[0]")
   [ q{grant_access('app', 'read', namespace => repeat('x', 3000))}, 54000 ],
   [ q{revoke_certificate('not a certificate')}, 22023 ];
 
+# Limits.
+for my $case ([ 1000, 'i::text', 'more than 1000 grants' ],
+	[ 129, 'lpad(i::text, 2000)', 'more than 256 kB' ])
+{
+	my ($limit, $namespace, $message) = @$case;
+	my $grant = "SELECT count(store.grant_access('many', 'read', namespace => $namespace))";
+
+	sql("SELECT store.put_role('many'); $grant FROM generate_series(1, $limit) AS i");
+	like(as(postgres => "$grant FROM generate_series(-2, -1) AS i"), qr/54000.*\Q$message\E/x,
+		"a role cannot have $message");
+	sql(q{SELECT store.drop_role('many')});
+}
+for my $case ([ role => 10_000, q{put_role('x')} ],
+	[ revoked => 100_000, q{revoke_certificate(repeat('a', 64))} ])
+{
+	my ($section, $limit, $call) = @$case;
+
+	like(as(postgres => qq{SET allow_system_table_mods = on; INSERT INTO store.cluster_data
+			SELECT 'access.$section', int4send(i), '' FROM generate_series(1, $limit) AS i}),
+		qr/^$/x, "$limit records");
+	like(as(postgres => "SELECT store.$call"), qr/54000.*more[ ]than[ ]$limit/x, "refuse $call");
+	sql(qq{SET allow_system_table_mods = on;
+		DELETE FROM store.cluster_data WHERE (section, value) = ('access.$section', '')});
+}
+
 # Any bytes are either a record or ignored.
 my $seed = Seed::seed();
 my $valid = record($PASSWORD, $verifier, @ALL_GRANTS)

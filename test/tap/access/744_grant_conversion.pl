@@ -3,12 +3,12 @@
 use strict;
 use warnings;
 
-use AccessClients qw(put_key login psql_as);
+use AccessClients qw(curl etcd put_key psql_as);
 use File::Path;
 use InitCluster qw(deploy port crash start sql catch_up);
 use PostgreSQL::Test::Utils;
 use StoreCluster;
-use Storectl qw(storectl succeeds fails);
+use Storectl qw(capture storectl succeeds fails);
 use StorectlAdvice;
 use Test::More;
 
@@ -75,6 +75,26 @@ TEXT
 is(put_key("$certs/kube", $_, '/missed/k', 1), 7, "$_ lacks the disputed grant") for @names;
 is(put_key("$certs/kube", $_, '/registry/k', 1), 0, 'and has the others') for @names;
 like(succeeds([qw(grant --replicate)], 'a repetition'), qr/replicated[ ]0/x, 'has nothing to do');
+
+# A local grant stays while a member cannot apply the replicated one.
+succeeds([qw(grant --local late monitor --create)], 'a further local grant');
+sql(c => 'ALTER ROLE store_access_monitor RESET store.cluster_role');
+fails([qw(grant --replicate --yes)], 1, qr/local[ ]grants[ ]were[ ]kept/x, 'a member has a clash');
+is(sql(c => q{SELECT has_table_privilege('late', 'store.status', 'SELECT')}),
+	't', 'the role keeps its access there');
+sql(c => q{ALTER ROLE store_access_monitor SET store.cluster_role = 'group'});
+succeeds([qw(grant --replicate --yes)], 'the repetition');
+
+# A token ends with its password, also on a member whose role cannot be changed.
+my @kube = ("$certs/kube", 'b');
+succeeds([ qw(grant holder read-keys --password-stdin), \"first\n" ], 'a role with a password');
+my $token = etcd(@kube, 'auth/authenticate', name => 'holder', password => 'first')->{token};
+my @range = curl(@kube, '/v3/kv/range', '-H', "Authorization: $token", '-d', '{"key": "AQ=="}');
+like((capture(@range))[1], qr/revision/x, 'its token works');
+sql(b => 'ALTER ROLE holder CREATEDB');
+storectl(qw(grant holder read-keys --password-stdin), \"second\n");
+like((capture(@range))[1], qr/not[ ]up[ ]to[ ]date/x, 'until the password is changed');
+sql(b => 'ALTER ROLE holder NOCREATEDB');
 
 # Setting the same password again would end the role's sessions.
 my $VERIFIER = q{SELECT rolpassword FROM pg_authid WHERE rolname = 'deployer'};

@@ -12,6 +12,7 @@ use PostgreSQL::Test::Cluster;
 use PostgreSQL::Test::Utils;
 use Releases;
 use StoreCluster;
+use Storectl;
 use Test::More;
 
 my $CONF = "fsync = off\nstore.log_segment_size = '64kB'\n";
@@ -356,7 +357,9 @@ SQL
 
 		append_to_file($file, pack 'H*', $snapshot);
 		sql($node, 'DROP EXTENSION store CASCADE; CREATE EXTENSION store');
-		sql($node, "SELECT store.restore_snapshot('$file')");
+		local @ENV{qw(PGHOST PGPORT PGDATABASE)} = ($node->host, $node->port, 'postgres');
+		my ($status, undef, $said) = Storectl::storectl(qw(snapshot restore --yes), $file);
+		like("$status $said", qr/^0 .*holds no grants/s, 'storectl says that it holds no grants');
 		is(sql($node, $contents . $USERS), sql($source, $contents . $USERS),
 			'a snapshot of the old release is restored');
 	}
