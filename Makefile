@@ -28,7 +28,7 @@ PG_CPPFLAGS = -I$(srcdir)/src -I$(libpq_includedir) \
 	-DPGDLLEXPORT='__attribute__((visibility("default")))' -DSTORE_RELEASE='"$(RELEASE)"'
 PG_CFLAGS = -Wall -Wextra -Wno-unused-parameter -Wno-sign-compare \
 	-Wno-missing-field-initializers $(WERROR) -fvisibility=hidden -MMD -MP
-SHLIB_LINK = $(libpq) -lssl -lcrypto
+SHLIB_LINK = $(libpq) -lssl -lcrypto -lcrypt
 
 # PostgreSQL's flags and headers are made for the compiler it was built with.
 ifneq (,$(findstring clang,$(CC)))
@@ -57,7 +57,7 @@ ISOLATION_OPTS = --inputdir=sql_tests --outputdir=. --use-existing
 ETCD_OBJS = $(patsubst %.c,%.o,$(sort $(wildcard src/etcd/*.c)))
 ETCD_CFLAGS = -std=gnu11 -D_GNU_SOURCE -Wall -Wextra $(WERROR) -O2 -g -fPIE $(COPT) \
 	-DSTORE_RELEASE='"$(RELEASE)"'
-ETCD_LIBS = -lnghttp2 -lssl -lcrypto -lz
+ETCD_LIBS = -lnghttp2 -lwslay -lssl -lcrypto -lz
 
 EXTRA_CLEAN = $(OBJS:.o=.d) $(ETCD_OBJS) $(ETCD_OBJS:.o=.d) store-etcd src/admin/host_check.inc
 

@@ -105,6 +105,7 @@ missing_packages()
 		say libclang-rt-dev
 	[ -e /usr/include/postgresql/libpq-fe.h ] || say libpq-dev
 	[ -e /usr/include/nghttp2/nghttp2.h ] || say libnghttp2-dev
+	[ -e /usr/include/wslay/wslay.h ] || say libwslay-dev
 	[ -e /usr/include/openssl/ssl.h ] || say libssl-dev
 	[ -e /usr/include/zlib.h ] || say zlib1g-dev
 	command -v curl >/dev/null || say curl

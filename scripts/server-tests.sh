@@ -95,9 +95,9 @@ install_borrowed_extensions()
 # in spite of one.  AddressSanitizer therefore writes its reports to files.
 run_tap()
 {
-	local reports=$WORKSHOP/asan status=0 etcdctl
+	local reports=$WORKSHOP/asan status=0 etcd
 
-	etcdctl=$(provide_etcdctl) && PATH=$PATH:$etcdctl
+	etcd=$(provide_etcd) && PATH=$PATH:$etcd
 	install_borrowed_extensions || say "not ok - download the packages that tests use"
 	install build/asan/store-etcd "$BINDIR" || return
 	compile_storectl &

@@ -98,23 +98,6 @@ provide_go()
 	cached "go-$GO_VERSION" install_go && say "$STORE_CACHE/go-$GO_VERSION/bin"
 }
 
-# "go install" refuses this module because of its replace directives.
-install_etcdctl()
-{
-	local module=go.etcd.io/etcd/etcdctl/v3
-
-	mkdir "$1" && cd "$1" && go mod init etcdctl && go get "$module@v$ETCD_VERSION" &&
-		go build -o bin/etcdctl $module
-}
-
-# Print the directory of a current etcdctl.  The unprivileged user builds it, which
-# also fills the Go build cache for the test clients.
-provide_etcdctl()
-{
-	cached "go/etcdctl-$ETCD_VERSION" install_etcdctl &&
-		say "$STORE_CACHE/go/etcdctl-$ETCD_VERSION/bin"
-}
-
 # "go install" refuses these modules because of their replace directives.
 install_etcd()
 {
@@ -129,10 +112,11 @@ install_etcd()
 	done
 }
 
-# Print the directory of etcd, etcdctl and etcdutl.
+# Print the directory of etcd, etcdctl and etcdutl.  The unprivileged user builds them,
+# which also fills the Go build cache for the test clients.
 provide_etcd()
 {
-	cached "etcd-$ETCD_VERSION" install_etcd && say "$STORE_CACHE/etcd-$ETCD_VERSION/bin"
+	cached "go/etcd-$ETCD_VERSION" install_etcd && say "$STORE_CACHE/go/etcd-$ETCD_VERSION/bin"
 }
 
 install_kine()

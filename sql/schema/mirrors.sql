@@ -15,7 +15,7 @@ SELECT substring(key FROM 14 FOR position('\x00' IN key || '\x00'::bytea) - 14) 
 	to_timestamp(substring(record, '"gap_since": ' || seconds)::float8) AS gap_since
 FROM (SELECT key, mod_revision, encode(substring(value FOR 8192), 'escape') AS record,
 		'([0-9]{10}(?:[.][0-9]{1,6})?)' AS seconds
-	FROM store.keys WHERE key > 'store/mirror:' AND key < 'store/mirror;' OFFSET 0) AS k;
+	FROM store.keys WHERE key >= 'store/mirror:' AND key < 'store/mirror;' OFFSET 0) AS k;
 COMMENT ON VIEW store_internal.mirror_records IS 'checkpoints and past gaps of mirrors';
 
 -- An idle mirror writes its checkpoint every 5 s.

@@ -29,6 +29,7 @@
 #include "utils/builtins.h"
 #include "utils/uuid.h"
 
+STORE_FUNCTION(store_advance_revisions);
 STORE_FUNCTION(store_detach);
 STORE_FUNCTION(store_force_new_cluster);
 STORE_FUNCTION(store_keep_identity);
@@ -134,6 +135,44 @@ store_force_new_cluster(PG_FUNCTION_ARGS)
 	return new_cluster(RECOVER_AS_NEW_CLUSTER, NULL);
 }
 
+static uint64
+revision_argument(FunctionCallInfo fcinfo, int argno)
+{
+	api_check_argument(fcinfo, argno, "after_revision");
+	if (PG_GETARG_INT64(argno) < 0 || PG_GETARG_INT64(argno) > MAX_BASE_REVISION)
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("the revision must be between 0 and " INT64_FORMAT, MAX_BASE_REVISION)));
+	return (uint64) PG_GETARG_INT64(argno);
+}
+
+/* Found a cluster, and return its first revision. */
+static Datum
+request_founding(const RecoverRequest *request, const char *loss)
+{
+	RequestId	id;
+	Answer		answer;
+
+	request_begin(&id);
+	request_call(QUEUED_RECOVER, &id, (const char *) request, sizeof(*request), &answer);
+	if (answer.data != NULL)
+		ereport(WARNING, (errmsg_internal("%s", loss), errdetail_internal("%s", answer.data)));
+	wait_until_attached();
+	PG_RETURN_INT64((int64) answer.index);
+}
+
+Datum
+store_advance_revisions(PG_FUNCTION_ARGS)
+{
+	RecoverRequest request = {.verb = RECOVER_AS_NEW_CLUSTER, .only_advances = true};
+
+	policy_check_superuser("store_internal.advance_revisions()");
+	request.after_revision = revision_argument(fcinfo, 0);
+	api_check_write("store_internal.advance_revisions()");
+	check_founder();
+	return request_founding(&request, "could not keep all data on this node");
+}
+
 typedef struct RestoreCheck
 {
 	const char *path;
@@ -161,8 +200,6 @@ store_restore_snapshot(PG_FUNCTION_ARGS)
 	bool		dry_run;
 	RestoreCheck check = {.path = request.snapshot};
 	ErrorData  *error;
-	RequestId	id;
-	Answer		answer;
 
 	policy_check_superuser("store.restore_snapshot()");
 	api_check_argument(fcinfo, 0, "path");
@@ -170,6 +207,8 @@ store_restore_snapshot(PG_FUNCTION_ARGS)
 	api_check_write("store.restore_snapshot()");
 	text_to_cstring_buffer(PG_GETARG_TEXT_PP(0), request.snapshot, sizeof(request.snapshot));
 	dry_run = PG_GETARG_BOOL(1);
+	if (PG_NARGS() > 2)
+		request.after_revision = revision_argument(fcinfo, 2);
 	if (!dry_run && node->n_members > 1 && !node->detached)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
@@ -182,14 +221,7 @@ store_restore_snapshot(PG_FUNCTION_ARGS)
 		ReThrowError(error);
 	if (dry_run)
 		PG_RETURN_INT64((int64) check.revision);
-	request_begin(&id);
-	request_call(QUEUED_RECOVER, &id, (char *) &request, sizeof(request), &answer);
-	if (answer.data != NULL)
-		ereport(WARNING,
-				(errmsg("could not restore all of the snapshot"),
-				 errdetail_internal("%s", answer.data)));
-	wait_until_attached();
-	PG_RETURN_INT64((int64) answer.index);
+	return request_founding(&request, "could not restore all of the snapshot");
 }
 
 Datum

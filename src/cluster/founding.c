@@ -14,6 +14,7 @@
 #include "common/release.h"
 #include "executor/spi.h"
 #include "fmgr.h"
+#include "cluster/revision_clock.h"
 #include "cluster/server_identity.h"
 #include "cluster/standing.h"
 #include "ipc/damage.h"
@@ -36,12 +37,6 @@
 #include "utils/timestamp.h"
 #include "ipc/worker.h"
 
-/*
- * If the clock is behind the old cluster's revisions, the new ones begin at a
- * multiple of this, so far ahead that the old cluster cannot have got there since.
- */
-#define INDEX_JUMP		UINT64CONST(1000000000)
-
 /* An apply worker that has met damage and gets no further for so long never will. */
 #define GIVE_UP_MS		3000
 
@@ -53,6 +48,8 @@ static struct
 	uint64		moved_ms;
 	char		snapshot[MAXPGPATH];	/* file to load, or empty */
 	bool		discards_unreadable;
+	uint64		after_revision;
+	bool		only_advances;
 	KeptHistory kept;
 	bool		is_lossy;		/* the state or the history was corrupt */
 	const char *limitation;		/* of keeping it with the installed SQL objects, or NULL */
@@ -269,20 +266,6 @@ keep_history(const List *findings)
  * ------------------------------------------------------------------------
  */
 
-/*
- * Choose the index at which revisions go on, so that none ever names two
- * states.  What would tell of an earlier restore may be lost, but no cluster
- * writes a million entries a second: the clock in microseconds is ahead of them
- * all.
- */
-static uint64
-choose_base(uint64 last_revision)
-{
-	uint64		now = (uint64) (GetCurrentTimestamp() - SetEpochTimestamp());
-
-	return now > last_revision ? now : (last_revision / INDEX_JUMP + 2) * INDEX_JUMP;
-}
-
 void
 founding_describe_cluster(RaftState *state)
 {
@@ -316,7 +299,7 @@ load_snapshot(RaftState *next)
 		PopActiveSnapshot();
 		state_machine_clear(true);
 		origin = backup_file_load(founding.snapshot, &founding.request);
-		next->base_index = Max(next->base_index, choose_base(origin.revision));
+		next->base_index = Max(next->base_index, revision_clock_choose(origin.revision, origin.at));
 		founding.kept = origin.history;
 
 		/* Members of the cluster that saved the file must retire if they return. */
@@ -344,6 +327,8 @@ write_new_cluster(void *arg)
 	state_copy_lock();
 	if (founding.snapshot[0] != '\0')
 		load_snapshot(next);
+	if (next->base_index < HIGH_REVISION)
+		cluster_id_mark_small(&next->cluster_id);
 	log_store_reset(next);
 	incarnation_forget();
 	state_machine_jump(next->base_index, &founding.kept, founding.is_lossy);
@@ -408,6 +393,7 @@ found_cluster(const FormerMember *former, uint64 applied)
 	const char *history_damage = NULL;
 	const char *problem;
 	bool		is_corrupt = false;
+	uint64		last;
 
 	founding.kept = (KeptHistory) {0};
 	if (founding.snapshot[0] == '\0')
@@ -430,7 +416,9 @@ found_cluster(const FormerMember *former, uint64 applied)
 		next->cluster_id = cluster_id_draw(&former->state.cluster_id, GetCurrentTimestamp());
 	worker_commit();
 	next->term = next->base_term = former->state.term + 1;
-	next->base_index = choose_base(find_last_revision(former));
+	last = Max(find_last_revision(former), founding.after_revision);
+	next->base_index = founding.only_advances ?
+		last + 1 : revision_clock_choose(last, GetCurrentTimestamp());
 	next->start = server_identity_next_start(former->state.start);
 	problem = worker_try("founding a new cluster", write_new_cluster, next);
 	if (problem != NULL && founding.snapshot[0] != '\0')
@@ -480,6 +468,8 @@ founding_is_asked(void)
 void
 founding_begin(const QueuedRecord *record)
 {
+	const RecoverRequest *request = (const RecoverRequest *) record->data;
+
 	if (founding.asked && request_is_waiting(&founding.request))
 	{
 		request_refuse(&record->request, ERRCODE_OBJECT_IN_USE,
@@ -488,8 +478,10 @@ founding_begin(const QueuedRecord *record)
 	}
 	founding.asked = true;
 	founding.request = record->request;
-	strlcpy(founding.snapshot, ((const RecoverRequest *) record->data)->snapshot, MAXPGPATH);
-	founding.discards_unreadable = ((const RecoverRequest *) record->data)->discards_unreadable;
+	strlcpy(founding.snapshot, request->snapshot, MAXPGPATH);
+	founding.discards_unreadable = request->discards_unreadable;
+	founding.after_revision = request->after_revision;
+	founding.only_advances = request->only_advances;
 	founding.moved_ms = monotonic_ms();
 }
 

@@ -233,7 +233,12 @@ serve_verb(const QueuedRecord *record)
 			keep_identity(record);
 			break;
 		case RECOVER_AS_NEW_CLUSTER:
-			founding_begin(record);
+			/* The cluster may have gone on without this member. */
+			if (request->only_advances)
+				request_refuse(&record->request, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
+							   "this node is not an active member", NULL, NULL);
+			else
+				founding_begin(record);
 			break;
 		case RECOVER_WITHOUT_QUORUM:
 			give_up_cluster(record, &request->cluster_id);

@@ -12,6 +12,7 @@
 #include "catalog/pg_extension.h"
 #include "cluster/founding.h"
 #include "cluster/marker.h"
+#include "cluster/revision_clock.h"
 #include "commands/extension.h"
 #include "ipc/copy_status.h"
 #include "ipc/request.h"
@@ -95,6 +96,7 @@ standing_tend(const struct raft_update *update, uint64 leader_commit)
 	RaftState  *state;
 
 	tend_marker(update);
+	revision_clock_note(pg_atomic_read_u64(&progress->applied_index));
 	if (standing_published() != STANDING_CATCHING_UP || !has_caught_up(update, leader_commit))
 		return;
 

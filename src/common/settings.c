@@ -64,6 +64,7 @@ double		store_notify_queue_limit = 0.5;
 char	   *store_record_directory = NULL;
 char	   *store_etcd_listen = NULL;
 char	   *store_etcd_advertise = NULL;
+char	   *store_etcd_allowed_origins = NULL;
 char	   *store_etcd_role = NULL;
 char	   *store_etcd_client_ca = NULL;
 char	   *store_etcd_anonymous_role = NULL;
@@ -247,6 +248,9 @@ static const struct
 	{"store.etcd_listen", "Addresses and ports on which to listen for etcd clients.",
 	"Such as \"http://127.0.0.1:2379,https://10.0.0.1:2379\". An address without a scheme uses TLS if ssl is on. Empty disables the endpoint.",
 	&store_etcd_listen, "", PGC_SIGHUP, 0, NULL},
+	{"store.etcd_allowed_origins", "Origins of the web pages that may use the JSON gateway.",
+	"A comma-separated list, such as \"https://console.example\". \"*\" allows all.",
+	&store_etcd_allowed_origins, "", PGC_SIGHUP, 0, NULL},
 	{"store.etcd_anonymous_role", "Role used for unauthenticated etcd clients.",
 	"If empty, unauthenticated clients are rejected.",
 	&store_etcd_anonymous_role, "", PGC_SIGHUP, 0, NULL},

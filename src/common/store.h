@@ -122,6 +122,7 @@ extern double store_notify_queue_limit; /* part of the whole */
 extern char *store_record_directory;
 extern char *store_etcd_listen;
 extern char *store_etcd_advertise;
+extern char *store_etcd_allowed_origins;
 extern char *store_etcd_role;
 extern char *store_etcd_client_ca;
 extern bool store_etcd_client_cert_auth;

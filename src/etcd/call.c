@@ -19,6 +19,7 @@
 #include "etcd/loop.h"
 #include "etcd/member.h"
 #include "etcd/metrics.h"
+#include "etcd/origin.h"
 #include "etcd/service.h"
 #include "etcd/tls.h"
 #include "etcd/watch.h"
@@ -121,18 +122,27 @@ set_path(Call *call, const char *value, size_t length)
 		call->parameters = strndup(question, length - path_length);
 }
 
+static bool
+skip_word(const char **value, size_t *length, const char *word)
+{
+	if (*length < strlen(word) || strncasecmp(*value, word, strlen(word)) != 0)
+		return false;
+	*value += strlen(word);
+	*length -= strlen(word);
+	return true;
+}
+
 /* Note a token, which counts more than a certificate.  The member says what it is worth. */
 static void
 set_token(Call *call, const char *value, size_t length)
 {
-	static const char scheme[] = "Bearer ";
 	Buffer		token = {0};
 
-	if (length >= sizeof(scheme) - 1 && strncasecmp(value, scheme, sizeof(scheme) - 1) == 0)
-	{
-		value += sizeof(scheme) - 1;
-		length -= sizeof(scheme) - 1;
-	}
+	/* Scripts send an empty header before they have a token, and proxies pass on their own. */
+	if (length == 0 || skip_word(&value, &length, "Basic "))
+		return;
+	(void) skip_word(&value, &length, "Bearer ");
+
 	/* what is longer than all there are is none of them */
 	buffer_printf(&token, ETCD_TOKEN_PREFIX "%.*s", length > MAX_TOKEN ? 0 : (int) length, value);
 
@@ -148,6 +158,37 @@ set_token(Call *call, const char *value, size_t length)
 	call->role = call->token = (char *) token.data;
 }
 
+/* A browser cannot set the headers of a WebSocket, so it offers the subprotocols "Bearer, TOKEN". */
+static void
+set_subprotocols(Call *call, const char *value, size_t length)
+{
+	if (!skip_word(&value, &length, "Bearer,"))
+		return;
+	(void) skip_word(&value, &length, " ");
+	set_token(call, value, length);
+	call->has_bearer_protocol = true;
+}
+
+static void
+set_origin(Call *call, const char *value, size_t length)
+{
+	free(call->origin);
+	call->origin = origin_is_allowed(value, length) ? strndup(value, length) : NULL;
+	call->is_from_page = true;
+}
+
+size_t
+call_cors_fields(const Call *call, HeaderField *fields)
+{
+	if (call->origin == NULL)
+		return 0;
+	fields[0] = (HeaderField) {"access-control-allow-origin", call->origin};
+	fields[1] = (HeaderField) {"vary", "Origin"};
+	fields[2] = (HeaderField) {"access-control-allow-methods", "GET, POST, OPTIONS"};
+	fields[3] = (HeaderField) {"access-control-allow-headers", "accept, authorization, content-type"};
+	return call->is_options ? MAX_CORS_FIELDS : 2;
+}
+
 void
 call_header(Call *call, const char *name, size_t name_length, const char *value,
 			size_t value_length)
@@ -160,7 +201,10 @@ call_header(Call *call, const char *name, size_t name_length, const char *value,
 	if (IS_NAME(":path"))
 		set_path(call, value, value_length);
 	else if (IS_NAME(":method"))
+	{
 		call->is_get = BEGINS_WITH("GET") || BEGINS_WITH("HEAD");
+		call->is_options = BEGINS_WITH("OPTIONS");
+	}
 	else if (IS_NAME("content-type") && BEGINS_WITH("application/grpc"))
 		call->format = FORMAT_GRPC;
 	else if (IS_NAME("grpc-timeout"))
@@ -168,7 +212,9 @@ call_header(Call *call, const char *name, size_t name_length, const char *value,
 	else if (IS_NAME("authorization") || IS_NAME("token") || IS_NAME("grpc-metadata-token"))
 		set_token(call, value, value_length);
 	else if (IS_NAME("origin"))
-		call->is_from_page = true;
+		set_origin(call, value, value_length);
+	else if (IS_NAME("sec-websocket-protocol"))
+		set_subprotocols(call, value, value_length);
 	else if (IS_NAME("grpc-encoding"))
 		call->is_gzip = BEGINS_WITH("gzip");
 	else if (IS_NAME("hasleader") || IS_NAME("grpc-metadata-hasleader"))
@@ -180,7 +226,12 @@ call_header(Call *call, const char *name, size_t name_length, const char *value,
 void
 call_begin(Call *call)
 {
-	if (call->format == FORMAT_GRPC)
+	if (call->is_options && call->origin != NULL)
+	{
+		call->format = FORMAT_PAGE;
+		call_end_with_page(call, 200, "text/plain", "", 0);
+	}
+	else if (call->format == FORMAT_GRPC)
 	{
 		call->method = method_by_grpc_path(call->path);
 		call->content_type = "application/grpc";
@@ -194,13 +245,11 @@ call_begin(Call *call)
 		call->content_type = "application/json";
 		if (call->method == NULL)
 			call_end(call, ETCD_NOT_FOUND, "Not Found");
-		else if (call->is_get)
+		else if (call->is_get && !(call->is_websocket && call->method->streaming != STREAMS_NOTHING))
 			call_end(call, ETCD_UNIMPLEMENTED, "Method Not Allowed");
-		else if (call->is_from_page)
-		{
-			/* any site could have a browser behind the firewall call */
-			call_end(call, ETCD_PERMISSION_DENIED, "cross-origin requests are not allowed");
-		}
+		else if (call->is_from_page && call->origin == NULL)
+			call_end(call, ETCD_PERMISSION_DENIED,
+					 "cross-origin requests are not allowed; see store.etcd_allowed_origins");
 	}
 	if (call->method == NULL)
 		return;
@@ -715,6 +764,7 @@ call_close(Call *call)
 	free(call->writer);
 	free(call->error);
 	free(call->parameters);
+	free(call->origin);
 	free(call->token);
 	free(call);
 }

@@ -58,6 +58,10 @@ typedef struct Call
 	bool		needs_leader;	/* metadata "hasleader" */
 	bool		is_client_3_4;	/* metadata "client-api-version" */
 	bool		is_from_page;	/* a browser sends it for a web page */
+	char	   *origin;			/* of that page, if it is allowed; or NULL */
+	bool		is_options;		/* the method, with which a browser asks for permission */
+	bool		is_websocket;	/* the request is the handshake of one */
+	bool		has_bearer_protocol;	/* its token has come as a subprotocol */
 	CallFormat	format;
 	const Method *method;		/* NULL for a page */
 	char	   *token;			/* "token:" and what the client sent; NULL: nothing */
@@ -112,6 +116,16 @@ extern void call_begin(Call *call);
 
 extern void call_receive(Call *call, const void *data, size_t length);
 extern void call_receive_end(Call *call);
+
+typedef struct HeaderField
+{
+	const char *name;
+	const char *value;
+} HeaderField;
+
+/* Get the fields with which an answer tells a browser what its page may do.  Returns how many. */
+#define MAX_CORS_FIELDS	4
+extern size_t call_cors_fields(const Call *call, HeaderField *fields);
 
 /* Take up to so many bytes of the answer's body; 0: there is nothing (yet, or ever). */
 extern size_t call_take(Call *call, uint8_t *to, size_t size);

@@ -16,6 +16,7 @@
 #include <strings.h>
 
 #include "etcd/connection.h"
+#include "etcd/websocket.h"
 
 #define MAX_HEAD		(16 * 1024)
 #define MAX_LINE		256			/* of a chunk's size, and of a trailer */
@@ -34,7 +35,8 @@ typedef enum Http1Phase
 	PHASE_CHUNK_SIZE,
 	PHASE_CHUNK,				/* n_left bytes of it, and the end of the line */
 	PHASE_TRAILER,
-	PHASE_ANSWER				/* the request is complete */
+	PHASE_ANSWER,				/* the request is complete */
+	PHASE_WEBSOCKET				/* for the rest of the connection */
 } Http1Phase;
 
 typedef struct Http1
@@ -50,6 +52,10 @@ typedef struct Http1
 	bool		sends_chunks;
 	size_t		chunk_left;		/* bytes missing from the chunk that is being sent */
 	bool		is_bad;			/* what the client sent is no HTTP */
+	bool		wants_websocket;
+	bool		has_websocket_version;
+	char		websocket_key[WEBSOCKET_KEY_LENGTH + 1];
+	WebSocket  *websocket;
 } Http1;
 
 /* ----------------------------------------------------------------- requests */
@@ -114,8 +120,15 @@ read_header(Http1 *http, char *line)
 			(!http->is_old || strcasecmp(value, "keep-alive") == 0);
 	else if (strcasecmp(line, "expect") == 0)
 		http->wants_continue = strcasecmp(value, "100-continue") == 0;
+	else if (strcasecmp(line, "upgrade") == 0)
+		http->wants_websocket = strcasecmp(value, "websocket") == 0;
+	else if (strcasecmp(line, "sec-websocket-version") == 0)
+		http->has_websocket_version = strcmp(value, "13") == 0;
+	else if (strcasecmp(line, "sec-websocket-key") == 0 && strlen(value) == WEBSOCKET_KEY_LENGTH)
+		memcpy(http->websocket_key, value, sizeof(http->websocket_key));
 	else if (strcasecmp(line, "grpc-timeout") == 0 || strcasecmp(line, "hasleader") == 0 ||
 			 strcasecmp(line, "authorization") == 0 || strcasecmp(line, "origin") == 0 ||
+			 strcasecmp(line, "sec-websocket-protocol") == 0 ||
 			 strncasecmp(line, "grpc-metadata-", strlen("grpc-metadata-")) == 0)
 	{
 		for (char *c = line; *c != '\0'; c++)
@@ -151,7 +164,8 @@ read_head(Connection *connection, Http1 *http, char *text)
 	bool		is_first = true;
 
 	http->call = call_create(connection);
-	http->wants_continue = false;
+	http->wants_continue = http->wants_websocket = http->has_websocket_version = false;
+	http->websocket_key[0] = '\0';
 	for (char *line = text, *next; *line != '\0' && *line != '\r' && *line != '\n'; line = next)
 	{
 		char	   *end = strchr(line, '\n');
@@ -164,8 +178,16 @@ read_head(Connection *connection, Http1 *http, char *text)
 			return false;
 		is_first = false;
 	}
+	http->call->is_websocket = http->wants_websocket && http->has_websocket_version &&
+		http->websocket_key[0] != '\0' && http->call->is_get && !http->is_head &&
+		http->phase == PHASE_HEAD;
 	call_begin(http->call);
-	if (http->phase == PHASE_HEAD)
+	if (http->call->is_websocket && http->call->method != NULL && !http->call->is_ended)
+	{
+		http->websocket = websocket_open(http->call, http->websocket_key);
+		http->phase = PHASE_WEBSOCKET;
+	}
+	else if (http->phase == PHASE_HEAD)
 	{
 		http->phase = PHASE_BODY;
 		http->n_left = 0;
@@ -269,6 +291,11 @@ step(Connection *connection, Http1 *http)
 			return read_chunk_line(http, length) ? 1 : -1;
 		case PHASE_ANSWER:
 			return http->input.length > MAX_AHEAD ? -1 : 0;
+		case PHASE_WEBSOCKET:
+			websocket_receive(http->websocket, http->input.data, http->input.length);
+			buffer_free(&http->input);
+			connection_mark(connection);
+			return 0;
 	}
 	return -1;
 }
@@ -304,9 +331,12 @@ static void
 write_head(Http1 *http, Buffer *to, size_t length)
 {
 	Call	   *call = http->call;
+	HeaderField fields[MAX_CORS_FIELDS];
 
 	buffer_printf(to, "HTTP/1.1 %d %s\r\nContent-Type: %s\r\n", call->http_status,
 				  reason(call->http_status), call->content_type);
+	for (size_t i = 0, n = call_cors_fields(call, fields); i < n; i++)
+		buffer_printf(to, "%s: %s\r\n", fields[i].name, fields[i].value);
 	http->sends_chunks = false;
 	if (call_is_finished(call))
 		buffer_printf(to, "Content-Length: %zu\r\n", length);
@@ -360,6 +390,8 @@ http1_produce(Connection *connection, Buffer *to, size_t limit)
 {
 	Http1	   *http = connection->state;
 
+	if (http->websocket != NULL)
+		return websocket_produce(http->websocket, to, limit);
 	if (http->is_bad)
 	{
 		buffer_append_string(to, "HTTP/1.1 400 Bad Request\r\nConnection: close\r\n\r\n");
@@ -380,7 +412,7 @@ http1_produce(Connection *connection, Buffer *to, size_t limit)
 			return false;
 		http->phase = PHASE_HEAD;
 		http1_receive(connection, NULL, 0);
-		if (http->is_bad)
+		if (http->is_bad || http->websocket != NULL)
 			return http1_produce(connection, to, limit);
 	}
 	return true;
@@ -415,6 +447,8 @@ http1_close(Connection *connection)
 {
 	Http1	   *http = connection->state;
 
+	if (http->websocket != NULL)
+		websocket_close(http->websocket);
 	if (http->call != NULL)
 		call_close(http->call);
 	buffer_free(&http->input);

@@ -96,7 +96,8 @@ static void
 submit_head(Call *call)
 {
 	nghttp2_data_provider body = {.source.ptr = call,.read_callback = read_body};
-	nghttp2_nv	fields[4];
+	nghttp2_nv	fields[4 + MAX_CORS_FIELDS];
+	HeaderField cors[MAX_CORS_FIELDS];
 	size_t		n_fields = 2;
 	char		http_status[4];
 	char		code[4];
@@ -107,8 +108,13 @@ submit_head(Call *call)
 	fields[0] = (nghttp2_nv) FIELD(":status", http_status, 3);
 	fields[1] = (nghttp2_nv) FIELD("content-type", call->content_type,
 								   strlen(call->content_type));
+	for (size_t i = 0, n = call_cors_fields(call, cors); i < n; i++)
+		fields[n_fields++] = (nghttp2_nv) {
+			(uint8_t *) cors[i].name, (uint8_t *) cors[i].value, strlen(cors[i].name),
+			strlen(cors[i].value), NGHTTP2_NV_FLAG_NONE
+		};
 	if (is_only_head)
-		n_fields += write_status(call, fields + 2, code, error);
+		n_fields += write_status(call, fields + n_fields, code, error);
 	nghttp2_submit_response(call->connection->state, call->stream_id, fields, n_fields,
 							is_only_head ? NULL : &body);
 	call->has_head = true;

@@ -17,6 +17,8 @@
 /* A number or the name of a value; longer ones are none. */
 #define MAX_NUMBER	64
 
+#define DIGITS		"0123456789"
+
 typedef struct JsonReader
 {
 	const uint8_t *next;
@@ -184,6 +186,44 @@ decode_base64(JsonReader *reader, Buffer *text)
 	return true;
 }
 
+/*
+ * Rewrite a whole number such as 30.0 or 1.7e+12 as digits.  A double would lose the last ones.
+ * Any other text stays as it is.
+ */
+static void
+spell_out(Buffer *text)
+{
+	const char *digits = (char *) text->data + (text->data[0] == '-');
+	size_t		n_whole = strspn(digits, DIGITS);
+	const char *fraction = digits + n_whole + (digits[n_whole] == '.');
+	size_t		n_fraction = strspn(fraction, DIGITS);
+	char	   *end = (char *) fraction + n_fraction;
+	long		point = 0;
+	Buffer		plain = {0};
+
+	if (n_whole == 0 || digits[n_whole] == '\0' || (digits[n_whole] == '.' && n_fraction == 0))
+		return;
+	if ((*end | 0x20) == 'e' && strspn(end + 1 + (end[1] == '+' || end[1] == '-'), DIGITS) > 0)
+		point = strtol(end + 1, &end, 10);
+	if (*end != '\0' || point < -MAX_NUMBER || point > MAX_NUMBER)
+		return;
+	buffer_append_string(&plain, text->data[0] == '-' ? "-0" : "0");
+	point += (long) (plain.length + n_whole);
+	buffer_append(&plain, digits, n_whole);
+	buffer_append(&plain, fraction, n_fraction);
+	while ((long) plain.length < point)
+		buffer_append_string(&plain, "0");
+	while ((long) plain.length > point && plain.length > 2 && plain.data[plain.length - 1] == '0')
+		plain.length--;
+	buffer_append(&plain, "", 1);
+	if ((long) plain.length - 1 <= point || strspn((char *) plain.data, "-0") == plain.length - 1)
+	{
+		text->length = 0;
+		buffer_append(text, plain.data, plain.length);
+	}
+	buffer_free(&plain);
+}
+
 /* Read a number, the same as a string, a name of an enum, or true and false. */
 static bool
 read_number(JsonReader *reader, const Field *field, uint64_t *value)
@@ -206,6 +246,7 @@ read_number(JsonReader *reader, const Field *field, uint64_t *value)
 	}
 	else
 	{
+		spell_out(&text);
 		errno = 0;
 		*value = text.data[0] == '-' ? (uint64_t) strtoll((char *) text.data, &end, 10) :
 			strtoull((char *) text.data, &end, 10);

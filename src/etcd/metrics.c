@@ -199,6 +199,8 @@ metrics_write(Buffer *to)
 {
 	WatchCounts counts = watch_counts();
 
+	buffer_printf(to, "# TYPE etcd_server_version gauge\n"
+				  "etcd_server_version{server_version=\"%s\"} 1\n", member.version);
 	write_metric(to, "etcd_server_has_leader", "gauge", member.has_leader);
 	write_metric(to, "etcd_debugging_mvcc_current_revision", "gauge", (double) member.revision);
 	write_metric(to, "etcd_debugging_mvcc_watch_stream_total", "gauge", counts.streams);

@@ -32,6 +32,7 @@ static const char usage[] =
 	"  --crl=FILE                further revocation lists for client certificates\n"
 	"  --client-cert-auth        require a client certificate\n"
 	"  --tls-min-version=V       TLS1.2 (default) or TLS1.3\n"
+	"  --allowed-origins=LIST    origins of the web pages that may use the JSON gateway\n"
 	"  --insecure                allow addresses other than loopback without TLS\n"
 	"  --progress-interval=S     seconds between progress notifications (default: 5)\n"
 	"  --version                 show the version\n"
@@ -47,6 +48,7 @@ static const struct option known[] = {
 	{"key", required_argument, NULL, 'k'},
 	{"client-ca", required_argument, NULL, 'a'},
 	{"crl", required_argument, NULL, 'x'},
+	{"allowed-origins", required_argument, NULL, 'O'},
 	{"insecure", no_argument, NULL, 'i'},
 	{"progress-interval", required_argument, NULL, 'p'},
 	{"client-cert-auth", no_argument, NULL, 'r'},
@@ -125,6 +127,9 @@ options_read(int argc, char **argv, Options *options)
 				break;
 			case 'x':
 				options->crl = optarg;
+				break;
+			case 'O':
+				options->allowed_origins = optarg;
 				break;
 			case 'i':
 				options->is_insecure = true;

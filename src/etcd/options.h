@@ -31,6 +31,7 @@ typedef struct Options
 	const char *passphrase;
 	const char *client_ca;
 	const char *crl;
+	const char *allowed_origins;
 	bool		requires_certificate;
 	bool		requires_tls13;
 } Options;

@@ -17,6 +17,7 @@
 
 #include "etcd/connection.h"
 #include "etcd/listener.h"
+#include "etcd/origin.h"
 #include "etcd/tls.h"
 
 #define FILE_CHECK_MS	500
@@ -30,6 +31,7 @@ reload_apply(void)
 	static bool is_configured;
 	Buffer		problem = {0};
 
+	origin_configure(options.allowed_origins);
 	if (!tls_configure(&options, &problem) || !listeners_configure(&options, &problem))
 	{
 		log_line("%s%s", (const char *) problem.data,

@@ -185,6 +185,21 @@ authorize_txn(const EtcdClient *client, const EtcdRequest *request)
 	return txn_reads_hidden_history(client, &request->txn) ? &ETCD_COMPACTED : NULL;
 }
 
+/* Another mod_revision makes an object appear in the retained history of earlier times. */
+const EtcdError *
+authorize_restamp(const EtcdClient *client, const EtcdRequest *request)
+{
+	bool		needs_admin = false;
+
+	foreach_ptr(const KeyStamps, stamps, request->stamps)
+	{
+		if (!client_may(client, KEY_USE_PUT, &(KeyRange) {stamps->key, {"", 0}}))
+			return &ETCD_DENIED;
+		needs_admin |= stamps->mod_revision != stamps->expected;
+	}
+	return needs_admin ? authorize_admin(client, request) : NULL;
+}
+
 /* Judge what concerns all keys: to compact them, and to defragment. */
 const EtcdError *
 authorize_all(const EtcdClient *client, const EtcdRequest *request)

@@ -26,6 +26,7 @@ extern EtcdAuthorize authorize_time_to_live;
 extern EtcdAuthorize authorize_read_all;
 extern EtcdAuthorize authorize_quotas;
 extern EtcdAuthorize authorize_monitor;
+extern EtcdAuthorize authorize_restamp;
 extern EtcdAuthorize authorize_authenticate;
 extern EtcdAuthorize authorize_move_leader;
 extern EtcdAuthorize authorize_admin;

@@ -4,7 +4,7 @@
  *	  etcd's Auth service: logins, users and roles.
  *
  * Passwords end here.  Commands are built from named fields only, and carry a salted
- * SCRAM-SHA-256 verifier in place of the password.
+ * verifier in place of the password.
  *
  * Copyright (c) 2026, store contributors
  *
@@ -14,8 +14,8 @@
 #include "api/write.h"
 #include "etcd_api/auth.h"
 
+#include "etcd_api/password.h"
 #include "etcd_api/token.h"
-#include "libpq/crypt.h"
 #include "storage/cluster_data.h"
 
 /* Protobuf field numbers. */
@@ -25,6 +25,7 @@ enum
 	PB_AUTH_STATUS_ENABLED = 2,
 	PB_AUTH_STATUS_REVISION = 3,
 	PB_AUTH_ITEMS = 2,			/* in the Get and List responses */
+	PB_USER_ADD_HASH = 4,
 	PB_OPTIONS_NO_PASSWORD = 1
 };
 
@@ -39,8 +40,9 @@ static const EtcdError INVALID_PASSWORD = {
 	ETCD_INVALID_ARGUMENT,
 	"store: a password must be at most " CppAsString2(ETCD_MAX_PASSWORD) " bytes without NUL"
 };
-static const EtcdError HASHED_PASSWORD =
-{ETCD_UNIMPLEMENTED, "store: hashedPassword is not supported; send the password"};
+static const EtcdError INVALID_HASH = {
+	ETCD_INVALID_ARGUMENT, "store: hashedPassword must be a bcrypt hash of cost 4 to 14, in base64"
+};
 
 static Snapshot
 current_snapshot(EtcdCall *call)
@@ -59,32 +61,6 @@ to_string(Bytes bytes)
  * Logins
  * ------------------------------------------------------------------------
  */
-
-/* Add a prefix: encrypt_password() returns a password that looks like a verifier unchanged. */
-static char *
-tag_password(Bytes password)
-{
-	return psprintf("etcd:%s", to_string(password));
-}
-
-static char *
-make_verifier(Bytes password)
-{
-	return encrypt_password(PASSWORD_TYPE_SCRAM_SHA_256, "", tag_password(password));
-}
-
-/* Verify a password; an empty one never matches.  The time taken does not reveal user names. */
-static bool
-password_matches(const char *name, Bytes password, Bytes verifier)
-{
-	const char *detail;
-
-	if (verifier.length > 0 && password.length > 0)
-		return plain_crypt_verify(name, to_string(verifier), tag_password(password),
-								  &detail) == STATUS_OK;
-	(void) make_verifier(password);
-	return false;
-}
 
 /*
  * Log in an etcd user.  ETCD_DENIED tells store-etcd to have PostgreSQL check the password
@@ -105,13 +81,14 @@ etcd_login(EtcdCall *call, StringInfo buf)
 	bool		is_role = OidIsValid(client_find_role(name));
 	AuthUser	user;
 	bool		is_user = auth_get_user(snapshot, request->name, &user);
+	int			cost = password_usual_cost(snapshot);
 
 	etcd_close_view(call->view);
 	if (is_role && !(is_user && is_required))
 		return &ETCD_DENIED;
 	if (!is_required && !(in_advance && is_user))
 		return &NOT_ENABLED;
-	if (password_matches(name, request->argument, user.verifier))
+	if (password_matches(request->argument, user.verifier, cost))
 	{
 		response_bytes(buf, PB_AUTHENTICATE_TOKEN,
 					   bytes_from_string(token_issue_for_user(name, user.verifier)));
@@ -214,14 +191,21 @@ propose(EtcdCall *call, AuthOp op, const AuthRequest *request)
 }
 
 static const EtcdError *
-propose_password(EtcdCall *call, AuthOp op)
+propose_password(EtcdCall *call, AuthOp op, Bytes hash)
 {
 	Bytes		password = call->decoded.auth.argument;
 	AuthRequest request = {.name = call->decoded.auth.name};
+	const char *verifier;
 
 	if (password.length > ETCD_MAX_PASSWORD || memchr(password.data, '\0', password.length))
 		return &INVALID_PASSWORD;
-	request.argument = bytes_from_string(make_verifier(password));
+	if (password.length > 0 || hash.length == 0)
+		verifier = password_make_verifier(password, password_usual_cost(current_snapshot(call)));
+	else if ((verifier = password_take_hash(hash)) != NULL)
+		api_require_version(BCRYPT_VERSION, "hashedPassword");
+	else
+		return &INVALID_HASH;
+	request.argument = bytes_from_string(verifier);
 	return propose(call, op, &request);
 }
 
@@ -229,21 +213,21 @@ const EtcdError *
 etcd_user_add(EtcdCall *call, StringInfo buf)
 {
 	const AuthRequest *request = &call->decoded.auth;
+	ProtobufField fields[PB_USER_ADD_HASH + 1];
 	ProtobufField options[PB_OPTIONS_NO_PASSWORD + 1];
 
-	if (!protobuf_read(request->extra.data, request->extra.length, options, lengthof(options)))
+	if (!protobuf_read(call->request.data, call->request.length, fields, lengthof(fields)) ||
+		!protobuf_read(request->extra.data, request->extra.length, options, lengthof(options)))
 		return &ETCD_MALFORMED;
 	if (options[PB_OPTIONS_NO_PASSWORD].value != 0)
 		return propose(call, AUTH_USER_ADD, &(AuthRequest) {.name = request->name});
-	return propose_password(call, AUTH_USER_ADD);
+	return propose_password(call, AUTH_USER_ADD, field_bytes(&fields[PB_USER_ADD_HASH]));
 }
 
 const EtcdError *
 etcd_user_change_password(EtcdCall *call, StringInfo buf)
 {
-	if (call->decoded.auth.argument.length == 0 && call->decoded.auth.extra.length > 0)
-		return &HASHED_PASSWORD;
-	return propose_password(call, AUTH_USER_SET_PASSWORD);
+	return propose_password(call, AUTH_USER_SET_PASSWORD, call->decoded.auth.extra);
 }
 
 const EtcdError *

@@ -60,6 +60,7 @@ typedef union EtcdRequest
 	KeyTxn		txn;
 	KeyRange	watch;
 	AuthRequest auth;
+	List	   *stamps;			/* of KeyStamps */
 	int64		numbers[3];		/* fields 1 to 3 */
 } EtcdRequest;
 

@@ -230,8 +230,8 @@ identify_token(EtcdClient *client, Snapshot snapshot, const char *token, bool wa
 	const EtcdError *error;
 	const char *name;
 
-	/* etcd ignores tokens while auth is disabled. */
-	if (token[0] == ETCD_TOKEN_OF_USER && !client_auth_is_required(snapshot))
+	/* etcd ignores tokens while auth is disabled.  Those of PostgreSQL's roles count even then. */
+	if (!token_is_of_role(token) && !client_auth_is_required(snapshot))
 	{
 		client->is_doubtful = true;
 		return identify_anonymous(client, snapshot);

@@ -11,7 +11,12 @@
  *-------------------------------------------------------------------------
  */
 #include "api/api.h"
+#include "api/write.h"
 #include "etcd_api/methods.h"
+#include "storage/key_stamps.h"
+
+/* Each is a row to rewrite, while other writes wait. */
+#define MAX_RESTAMPED_KEYS	256
 
 static const EtcdError *
 call_read(EtcdCall *call, KeyMethod method, bool serializable)
@@ -90,6 +95,16 @@ etcd_delete_range(EtcdCall *call, StringInfo buf)
 {
 	call->may_take_long = call->decoded.delete.range.end.length > 0;
 	return call_delete(call, KEY_DELETE_RANGE);
+}
+
+const EtcdError *
+etcd_restamp(EtcdCall *call, StringInfo buf)
+{
+	api_require_version(KEY_STAMPS_VERSION, "keeping the versions of migrated keys");
+	if (list_length(call->decoded.stamps) > MAX_RESTAMPED_KEYS)
+		return &ETCD_TOO_MANY_OPS;
+	call->may_take_long = true;
+	return call_write(call, KEY_STAMPS, call->request);
 }
 
 const EtcdError *

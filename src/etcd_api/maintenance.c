@@ -266,6 +266,7 @@ etcd_tell_status(EtcdCall *call, StringInfo buf)
 	response_number(buf, 9, size);
 	response_number(buf, 10, node->learner);
 	response_string(buf, 11, ETCD_VERSION);
+	response_number(buf, 12, etcd_database_quota());
 	return NULL;
 }
 

@@ -23,6 +23,7 @@
 #include "etcd_api/mirror.h"
 #include "etcd_api/token.h"
 #include "ipc/node_status.h"
+#include "storage/key_stamps.h"
 
 /* Which clients skip a method's authorize step. */
 typedef enum Exemption
@@ -95,6 +96,12 @@ static const EtcdError *
 decode_auth(Bytes message, EtcdRequest *request)
 {
 	return auth_decode(message, &request->auth);
+}
+
+static const EtcdError *
+decode_stamps(Bytes message, EtcdRequest *request)
+{
+	return key_stamps_decode(message, &request->stamps);
 }
 
 static bool
@@ -230,6 +237,7 @@ static const EtcdMethod methods[] = {
 	.confirm = CONFIRM_WITH_LEADER},
 	{"Quota/QuotaList", decode_range, authorize_reader, etcd_quota_list},
 	{"Deletion/AwaitDeletion", decode_range, authorize_range, etcd_await_deletion},
+	{"Migration/Restamp", decode_stamps, authorize_restamp, etcd_restamp, NULL, EXEMPT_NOBODY},
 
 	/* For store.import(). */
 	{"Import/Note", NULL, authorize_all, etcd_note_import},

@@ -20,6 +20,7 @@ extern EtcdExecute etcd_put;
 extern EtcdExecute etcd_delete_range;
 extern EtcdExecute etcd_txn;
 extern EtcdExecute etcd_compact;
+extern EtcdExecute etcd_restamp;
 
 /* Replace a part of a long Range response with the next part. */
 extern void etcd_continue(EtcdCall *call);
@@ -81,5 +82,8 @@ extern EtcdExecute etcd_hash_kv;
 
 /* Return the size of this database in bytes, measured at most a second ago. */
 extern int64 etcd_database_size(void);
+
+/* Return the size at which store.min_free_space would stop writes; 0 until that is known. */
+extern int64 etcd_database_quota(void);
 
 #endif							/* STORE_ETCD_METHODS_H */

@@ -120,9 +120,8 @@ count_failures(const StatsSnapshot *stats)
 	return n;
 }
 
-/* Append the database size at which store.min_free_space would stop writes, once known. */
-static void
-append_quota(StringInfo text)
+int64
+etcd_database_quota(void)
 {
 	uint64		reserve = (uint64) store_min_free_space * 1024 * 1024;
 	uint64		n_free = PG_UINT64_MAX;
@@ -132,9 +131,16 @@ append_quota(StringInfo text)
 		if (stats_gauge((StatGauge) (STAT_DISK_SIZE + place)) != 0)
 			n_free = Min(n_free, stats_gauge((StatGauge) (STAT_DISK_FREE + place)));
 	}
-	if (n_free != PG_UINT64_MAX)
-		append_metric(text, "etcd_server_quota_backend_bytes", "gauge",
-					  etcd_database_size() + n_free - Min(n_free, reserve));
+	return n_free == PG_UINT64_MAX ? 0 : etcd_database_size() + n_free - Min(n_free, reserve);
+}
+
+static void
+append_quota(StringInfo text)
+{
+	int64		quota = etcd_database_quota();
+
+	if (quota != 0)
+		append_metric(text, "etcd_server_quota_backend_bytes", "gauge", quota);
 }
 
 static void

@@ -76,8 +76,8 @@ prefix_of(Bytes record)
 }
 
 /*
- * A mirror's other records have a zero byte after the prefix.  No mirror overlaps the records,
- * so a checkpoint can always be deleted.
+ * A mirror's other records have a zero byte after the prefix.  A mirror of all keys leaves out the
+ * records, and no other overlaps them, so a checkpoint can always be deleted.
  */
 static bool
 is_checkpoint(Bytes key)
@@ -88,7 +88,8 @@ is_checkpoint(Bytes key)
 		return false;
 	prefix = prefix_of(key);
 	return memchr(prefix.data, '\0', prefix.length) == NULL &&
-		common_length(prefix, all_records.key) < Min(prefix.length, RECORDS_LENGTH);
+		(prefix.length == 0 ||
+		 common_length(prefix, all_records.key) < Min(prefix.length, RECORDS_LENGTH));
 }
 
 bool
@@ -178,7 +179,8 @@ forbids_key(Search *search, Bytes key)
 {
 	Bytes		longest = record_key(key);
 	KeyRange	range = {
-		{longest.data, RECORDS_LENGTH + 1}, key_successor(longest, CurrentMemoryContext)
+		{longest.data, RECORDS_LENGTH + key_range_contains(&all_records, key)},
+		key_successor(longest, CurrentMemoryContext)
 	};
 
 	while (range.key.length <= longest.length && seek(search, &range))
@@ -203,7 +205,9 @@ forbids_range(Search *search, const KeyRange *range)
 		return forbids_key(search, range->key);
 	if (!key_range_contains(range, range->key))
 		return false;			/* it is empty */
-	if (forbids_key(search, range->key))
+	if (forbids_key(search, range->key) ||
+		(key_range_contains(&all_records, range->key) &&
+		 key_range_contains(range, all_records.end) && forbids_key(search, all_records.end)))
 		return true;
 	records.key = record_key(range->key);
 	records.end = key_range_is_open(range) ? all_records.end : record_key(range->end);

@@ -124,6 +124,14 @@ parse_token(const char *text, Token *token)
 	return token->name[0] != '\0';
 }
 
+bool
+token_is_of_role(const char *text)
+{
+	Token		token;
+
+	return parse_token(text, &token) && token.kind != ETCD_TOKEN_OF_USER;
+}
+
 /* ------------------------------------------------------------------------
  * Protocol version 1
  * ------------------------------------------------------------------------

@@ -17,6 +17,9 @@ extern char *token_issue_for_user(const char *user, Bytes verifier);
 /* Return the role or user of a token, or NULL if it is forged, revoked or expired. */
 extern char *token_verify(Snapshot snapshot, const char *text, bool ignore_expiry);
 
+/* Tell whether a text has the form of a PostgreSQL role's token. */
+extern bool token_is_of_role(const char *text);
+
 /* Endpoint/RenewTokens */
 extern EtcdExecute etcd_renew_tokens;
 

@@ -43,6 +43,7 @@
 #include "storage/history_jump.h"
 #include "storage/key_history.h"
 #include "storage/key_request.h"
+#include "storage/key_stamps.h"
 #include "storage/key_tombstones.h"
 #include "storage/large_deletion.h"
 #include "storage/lmgr.h"
@@ -485,7 +486,7 @@ skip_discarded(const ChangesRequest *request, ReturnSetInfo *result)
 	evidence->after = request->after;
 	key_store_scan(keys, &request->range, key_store_floor(keys), false, examine_key, evidence);
 	first.key = evidence->first_put;
-	proven = !evidence->has_lost_put &&
+	proven = !evidence->has_lost_put && request->after >= key_stamps_horizon(GetActiveSnapshot()) &&
 		((request->range.end.length == 0 && evidence->has_keys && first.key.length == 0) ||
 		 key_tombstones_exclude(GetActiveSnapshot(), &request->range, request->after));
 	if (proven && first.key.length > 0)
@@ -505,8 +506,17 @@ find_start(const ChangesRequest *request, const AppliedPosition *position, Retur
 		history_is_complete(HISTORY_OF_KEYS, (uint64) after);
 
 	/* No row can show which lost writes a watcher from before a jump has seen. */
-	if (after < compacted - 1 && after < (int64) history_jump_base(GetActiveSnapshot()) - 1)
-		raise_compacted(compacted);
+	if (after < compacted)
+	{
+		int64		base = (int64) history_jump_base(GetActiveSnapshot());
+
+		if (after < base - 1)
+			raise_compacted(compacted);
+
+		/* The first revision of a cluster has no event. */
+		if (compacted == base)
+			return after;
+	}
 	if (rows_exist && (request->is_feed || after >= compacted - 1))
 		return after;
 

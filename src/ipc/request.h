@@ -105,6 +105,8 @@ typedef struct RecoverRequest
 	char		reason[256];	/* to follow "this node is detached: "; DETACH, YIELD */
 	char		snapshot[MAXPGPATH];	/* file to load, or empty; AS_NEW_CLUSTER only */
 	bool		discards_unreadable;	/* rows that cannot be read; AS_NEW_CLUSTER only */
+	uint64		after_revision; /* the new revisions exceed this too; AS_NEW_CLUSTER only */
+	bool		only_advances;	/* they need no clock, because no write is lost */
 } RecoverRequest;
 
 extern const SharedMemory request_memory;

@@ -50,6 +50,16 @@ cluster_id_draw(const pg_uuid_t *predecessor, TimestampTz now)
 	return id;
 }
 
+void
+cluster_id_mark_small(pg_uuid_t *id)
+{
+	if (!cluster_id_is_recovered(id))
+		return;
+	id->data[4] = 0x00;
+	id->data[5] = 0x04;
+	id->data[8] = 0x80;
+}
+
 bool
 cluster_id_equals(const pg_uuid_t *a, const pg_uuid_t *b)
 {

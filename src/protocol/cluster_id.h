@@ -13,7 +13,11 @@
  *	bytes 7,9-11	founding time in Unix seconds, big-endian
  *	bytes 12-15	family: random, or inherited from the predecessor
  *
- * Earlier releases drew random UUIDs.  Those count as founded at time 0, and their
+ * Since release 0.4, a recovered cluster whose revisions begin below 10^14 has a mark in place of
+ * bytes 4 and 5 and of the random bits of byte 8.  A certificate directory records the ID, and so
+ * tells a later restore whether clients may have seen higher ones (cluster/revision_clock.h).
+ *
+ * Releases before 0.3 drew random UUIDs.  Those count as founded at time 0, and their
  * last four bytes are their family.  storectl/cluster_id.py reads the same format.
  *
  * Copyright (c) 2026, store contributors
@@ -29,6 +33,9 @@
 
 /* Draw the ID of a cluster that is founded now: empty, or from the data of a predecessor. */
 extern pg_uuid_t cluster_id_draw(const pg_uuid_t *predecessor, TimestampTz now);
+
+/* Add the mark of small revisions. */
+extern void cluster_id_mark_small(pg_uuid_t *id);
 
 extern bool cluster_id_equals(const pg_uuid_t *a, const pg_uuid_t *b);
 extern bool cluster_id_is_recovered(const pg_uuid_t *id);

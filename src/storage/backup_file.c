@@ -41,8 +41,7 @@
 #define BLOCK_BYTES		512
 #define CHUNK_BYTES		(256 * 1024)
 
-/* Leaves room for revisions to continue after a restore. */
-#define MAX_REVISION	(PG_INT64_MAX / 2)
+#define UNIX_EPOCH_TIMESTAMP	((UNIX_EPOCH_JDATE - POSTGRES_EPOCH_JDATE) * USECS_PER_DAY)
 
 /* Events that go into one segment before the next is considered. */
 #define BATCH_ROWS		1000
@@ -409,7 +408,7 @@ write_header(const BackupWriter *writer, StringInfo buf)
 	appendBinaryStringInfo(buf, MAGIC, MAGIC_LENGTH);
 	pq_sendint32(buf, writer->summary.format);
 	pq_sendint64(buf, writer->origin.revision);
-	pq_sendint64(buf, GetCurrentTimestamp() - SetEpochTimestamp());
+	pq_sendint64(buf, GetCurrentTimestamp() - UNIX_EPOCH_TIMESTAMP);
 	if (writer->summary.format == FORMAT_HISTORY)
 	{
 		pq_sendint64(buf, writer->origin.history.start.floor);
@@ -518,7 +517,7 @@ read_header(BackupReader *reader)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("file \"%s\" is not a store snapshot", reader->path),
-				 errhint("To load a snapshot of etcd, restore it into etcd and copy the keys from there.")));
+				 errhint("To restore a snapshot of etcd, use \"storectl snapshot restore\".")));
 	format = (uint32) read_number(reader, sizeof(uint32));
 	if (format != FORMAT_STATE && format != FORMAT_HISTORY)
 		ereport(ERROR,
@@ -527,8 +526,9 @@ read_header(BackupReader *reader)
 				 errhint("Restore it with the release that saved it, or a later one.")));
 	reader->summary.format = (int) format;
 	origin->revision = read_number(reader, sizeof(int64));
-	require(reader, origin->revision <= MAX_REVISION, "The revision is out of range.");
-	(void) read_number(reader, sizeof(int64));
+	require(reader, origin->revision <= MAX_BASE_REVISION, "The revision is out of range.");
+	origin->at = (TimestampTz) (read_number(reader, sizeof(int64)) & PG_INT64_MAX) +
+		UNIX_EPOCH_TIMESTAMP;
 	if (format == FORMAT_STATE)
 		return;
 	origin->history.last = origin->revision;

@@ -37,6 +37,7 @@ typedef struct BackupWriter BackupWriter;
 typedef struct BackupOrigin
 {
 	uint64		revision;
+	TimestampTz at;				/* when it was saved; only set by reading */
 	bool		has_cluster_id;
 	pg_uuid_t	cluster_id;
 	KeptHistory history;		/* zero if it has none */

@@ -21,6 +21,9 @@
 #include "storage/applied_position.h"
 #include "storage/retention.h"
 
+/* The highest revision that a jump can be asked to pass.  It leaves room to continue. */
+#define MAX_BASE_REVISION	(PG_INT64_MAX / 2)
+
 /* The history that a new cluster inherits. */
 typedef struct KeptHistory
 {

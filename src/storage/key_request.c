@@ -696,6 +696,7 @@ key_request_execute(KeyStore *store, KeyMethod method, Bytes request, StringInfo
 		case KEY_AUTH:			/* see apply_keys() */
 		case KEY_SCHEDULE:
 		case KEY_ACCESS:
+		case KEY_STAMPS:
 			break;
 	}
 	*revision = current_revision(store);

@@ -33,6 +33,7 @@ typedef enum KeyMethod
 	KEY_RECORD = 21,			/* command version 2: change store.cluster_data */
 	KEY_SCHEDULE = 22,			/* command version 3: see large_deletion.h */
 	KEY_ACCESS = 23,			/* command version 4: see access_store.h */
+	KEY_STAMPS = 24,			/* command version 4: see key_stamps.h */
 
 	/* never in the log */
 	KEY_RANGE = 0

@@ -826,6 +826,14 @@ add_event(KeyStore *store, const Datum *after, const bool *after_isnull,
 	store->revision = store->entry;
 }
 
+static void
+update_row(KeyStore *store, Bytes key, TupleTableSlot *slot, Datum *values, bool *isnull)
+{
+	table_writer_settle(slot);
+	if (!table_writer_update(store->writer, &slot->tts_tid, values, isnull))
+		tid_cache_put(hash_key(key), table_writer_found_at(store->writer));
+}
+
 bool
 key_store_put(KeyStore *store, Bytes key, const Bytes *value, const int64 *lease,
 			  KeyValue *before)
@@ -862,13 +870,34 @@ key_store_put(KeyStore *store, Bytes key, const Bytes *value, const int64 *lease
 	if (slot == NULL)
 		table_writer_insert(store->writer, values, isnull);
 	else
-	{
-		table_writer_settle(slot);
-		if (!table_writer_update(store->writer, &slot->tts_tid, values, isnull))
-			tid_cache_put(hash_key(key), table_writer_found_at(store->writer));
-	}
+		update_row(store, key, slot, values, isnull);
 	MemoryContextReset(store->row_context);
 	return existed;
+}
+
+void
+key_store_restamp(KeyStore *store, const KeyStamps *stamps)
+{
+	TupleTableSlot *slot = find_row(store, stamps->key, NULL);
+	Datum		values[KEYS_COLUMNS];
+	bool		isnull[KEYS_COLUMNS];
+	MemoryContext caller;
+
+	if (slot == NULL || DatumGetInt64(slot->tts_values[KEYS_MOD_REVISION]) != stamps->expected)
+		return;
+	memcpy(values, slot->tts_values, sizeof(values));
+	memcpy(isnull, slot->tts_isnull, sizeof(isnull));
+	values[KEYS_CREATE_REVISION] = Int64GetDatum(stamps->create_revision);
+	values[KEYS_MOD_REVISION] = Int64GetDatum(stamps->mod_revision);
+	values[KEYS_VERSION] = Int64GetDatum(stamps->version);
+	caller = MemoryContextSwitchTo(store->row_context);
+	store->changed(&(KeyChange) {
+		stamps->key, key_store_row_digest(slot->tts_values, isnull),
+		key_store_row_digest(values, isnull)
+	});
+	MemoryContextSwitchTo(caller);
+	update_row(store, stamps->key, slot, values, isnull);
+	MemoryContextReset(store->row_context);
 }
 
 void

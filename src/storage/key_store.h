@@ -121,6 +121,19 @@ extern bool key_store_has_changed(const KeyStore *store);
 extern bool key_store_put(KeyStore *store, Bytes key, const Bytes *value, const int64 *lease,
 						  KeyValue *before);
 
+/* New numbers for a key; see key_stamps.h. */
+typedef struct KeyStamps
+{
+	Bytes		key;
+	int64		create_revision;
+	int64		mod_revision;
+	int64		version;
+	int64		expected;		/* the mod_revision that it must have */
+} KeyStamps;
+
+/* Store them without an event, if the key is as expected. */
+extern void key_store_restamp(KeyStore *store, const KeyStamps *stamps);
+
 /* Delete the key that a scan of the current state is visiting. */
 extern void key_store_delete_visited(KeyStore *store);
 

@@ -30,6 +30,7 @@
 #include "storage/key_identity.h"
 #include "storage/key_quota.h"
 #include "storage/key_reclassify.h"
+#include "storage/key_stamps.h"
 #include "storage/key_request.h"
 #include "storage/key_tombstones.h"
 #include "storage/large_deletion.h"
@@ -672,6 +673,8 @@ apply_keys(const Command *command, uint64 index, Outcome *outcome)
 		error = auth_apply(command->key_request, command->time);
 	else if (command->key_method == KEY_ACCESS && command->version >= ACCESS_VERSION)
 		error = access_apply(command->key_request, index);
+	else if (command->key_method == KEY_STAMPS && command->version >= KEY_STAMPS_VERSION)
+		error = key_stamps_apply(keys, command->key_request, (int64) floor_index);
 	else if (command->key_method == KEY_SCHEDULE && command->version >= 3)
 		error = large_deletion_schedule(keys, index, command->key_request, &answer);
 	else

@@ -156,6 +156,8 @@ send_options(void)
 	}
 	if (store_etcd_client_cert_auth)
 		add_option(&packet, "--client-cert-auth", "");
+	if (store_etcd_allowed_origins[0] != '\0')
+		add_option(&packet, "--allowed-origins=", store_etcd_allowed_origins);
 
 	/* The program reports a malformed list like any other invalid address. */
 	if (!SplitGUCList(pstrdup(store_etcd_listen), ',', &addresses) || addresses == NIL)

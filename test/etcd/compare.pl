@@ -1,5 +1,6 @@
 # Random requests to an etcd and to the store's endpoint, whose answers must be equal:
-# "make etcd-compare".  The work is done by test/etcd/compare; this starts the servers.
+# "make etcd-compare".  The work is done by test/etcd/compare and gateway.py; this starts the
+# servers.  The store is new, then restored from a snapshot of the etcd, and then migrated from it.
 #
 # ETCD: the program etcd, one on the PATH by default.  COMPARE_REQUESTS (100000), SEED.
 
@@ -7,58 +8,65 @@ use strict;
 use warnings;
 
 use IPC::Run;
+use MirrorSuite qw(run_python start_store);
 use PostgreSQL::Test::Utils;
+use RealEtcd;
 use Seed qw(seed);
-use StoreCluster;
+use Storectl qw(succeeds);
 use Test::More;
 
 my $seed = seed();
-my $etcd = $ENV{ETCD} || 'etcd';
-my $data = PostgreSQL::Test::Utils::tempdir();
-my ($etcd_port, $peer_port, $store_port) =
-  map { PostgreSQL::Test::Cluster::get_free_port() } 1 .. 3;
-my $peer = "http://127.0.0.1:$peer_port";
+my $file = PostgreSQL::Test::Utils::tempdir() . '/etcd.db';
 
-my $cluster = StoreCluster->new(
-	nodes => 1,
-	conf => "fsync = off\nstore.etcd_listen = '127.0.0.1:$store_port'\n"
-	  . "store.etcd_anonymous_role = 'postgres'\n");
-my $server;
-
-# It ends with this process, however that ends.
-END
+sub compare
 {
-	local $?;
-	$server->kill_kill if $server && $server->pumpable;
+	my (@arguments) = @_;
+
+	return IPC::Run::run([ 'build/etcd_compare', '--seed', $seed, map { s{^http://}{}xr } @arguments ],
+		'<', \undef, '>&', sub { note($_[0]); });
 }
 
-$server = IPC::Run::start(
-	[
-		$etcd, '--data-dir', "$data/etcd", '--unsafe-no-fsync', '--log-level', 'error',
-		'--bcrypt-cost', 4, '--auth-token-ttl', 3600,
-		'--listen-client-urls', "http://127.0.0.1:$etcd_port",
-		'--advertise-client-urls', "http://127.0.0.1:$etcd_port",
-		'--listen-peer-urls', $peer, '--initial-advertise-peer-urls', $peer,
-		'--initial-cluster', "default=$peer"
-	],
-	'<', \undef, '>&', "$PostgreSQL::Test::Utils::log_path/etcd.log");
-
-for my $port ($etcd_port, $store_port)
+# Return an etcd, and a store and its URL, which have the same keys and no history.
+sub prepare
 {
-	StoreCluster::poll("port $port", sub {
-		IPC::Run::run([ 'curl', '-s', '-m', 5, "http://127.0.0.1:$port/health" ], '>', \my $health);
-		return $health =~ /"health":"true"/;
-	});
+	my ($origin, $name) = @_;
+	my ($etcd, $node, $url) = (RealEtcd->new, start_store($name));
+	my @store = ('--yes', '--dsn', $node->connstr('postgres'));
+
+	return ($etcd, $node, $url) if $origin eq 'new';
+	ok(compare('--fill', '--etcd', $etcd->url, '--requests', 2000), 'etcd is filled');
+	$etcd->etcdctl(qw(snapshot save), $file);
+	succeeds([ $origin eq 'restored' ? (qw(snapshot restore), $file)
+			: ('mirror', $etcd->url, qw(--prefix= --cutover)), @store ], "the store is $origin");
+	MirrorSuite::await_health($url);
+	$etcd->restore($file, qw(--bump-revision 1000000000 --mark-compacted));
+	return ($etcd, $node, $url);
 }
-ok( IPC::Run::run(
-		[
-			'build/etcd_compare', '--etcd', "127.0.0.1:$etcd_port",
-			'--store', "127.0.0.1:$store_port",
-			'--requests', $ENV{COMPARE_REQUESTS} || 100_000,
-			'--seed', $seed
-		],
-		'<', \undef, '>&', sub { note($_[0]); }),
-	'the store answers like an etcd');
-$cluster->is_verified('its keys and history are consistent afterwards');
+
+for my $origin (qw(new restored migrated))
+{
+	my ($etcd, $node, $url) = prepare($origin, "${origin}_gateway");
+
+	for my $endpoint ($etcd->url, $url)
+	{
+		local $ENV{ENDPOINT} = $endpoint;
+		run_python('etcd/gateway.py', qw(AroundTheRevision Clients));
+	}
+	$_->stop for $etcd, $node;
+
+	($etcd, $node, $url) = prepare($origin, $origin);
+	if ($origin eq 'migrated')
+	{
+		succeeds([ qw(mirror --remove --prefix= --yes --dsn), $node->connstr('postgres') ],
+			"the mirror's records are removed");
+		$node->safe_psql('postgres', 'SELECT store.compact(store.barrier())');
+	}
+	ok(compare('--etcd', $etcd->url, '--store', $url,
+			'--requests', $ENV{COMPARE_REQUESTS} || 100_000),
+		"a $origin store answers like an etcd");
+	is($node->safe_psql('postgres', 'SELECT agrees FROM store.verify()'),
+		't', 'its keys and history are consistent afterwards');
+	$_->stop for $etcd, $node;
+}
 
 done_testing();

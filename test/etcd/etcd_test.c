@@ -136,6 +136,8 @@ test_json(void)
 				  "{\"request_txn\":{\"compare\":[{\"version\":\"0\"}]}}]}"), "a nested transaction");
 	check(becomes("/v3/auth/authenticate", "{\"name\":\"\\u00e4\\ud83d\\ude00\\n\\\"\"}",
 				  "{\"name\":\"\xc3\xa4\xf0\x9f\x98\x80\\u000a\\\"\"}"), "escapes in strings");
+	check(becomes("/v3/kv/put", "{\"lease\":-9.223372036854775807e18}",
+				  "{\"lease\":\"-9223372036854775807\"}"), "a number with an exponent is exact");
 	check(becomes("/v3/kv/put", "", "{}"), "nothing is an empty message");
 	for (size_t i = 0; i < strlen("{\"key\":\"Zm9v\"}"); i++)
 	{

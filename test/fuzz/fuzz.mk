@@ -16,7 +16,7 @@ FUZZ_BUILD = build/fuzz
 # FUZZ_EFFORT multiplies.
 FUZZ_RUNS = message:150000 command:150000 membership:100000 initial_cluster:200000 jsonb:250000 \
 	object:30000 record:60000 raft:12000 etcd:150000 json:80000 http1:100000 auth:50000 \
-	token:200000 backup:35000 channel:50000
+	token:200000 backup:35000 channel:50000 websocket:40000 migration:50000
 FUZZ_TARGETS = $(foreach runs,$(FUZZ_RUNS),$(firstword $(subst :, ,$(runs))))
 
 # The pure layer, the core, and what stands in for the server.
@@ -76,14 +76,18 @@ $(FUZZ_BUILD)/fuzz_backup: $(FUZZ_BUILD)/storage/backup_file.o
 $(FUZZ_BUILD)/storage/backup_file.o: FUZZ_CFLAGS += \
 	-Derrstart_cold=refuse_file -Dpalloc=allocate_or_refuse
 
+$(FUZZ_BUILD)/fuzz_migration: $(addprefix $(FUZZ_BUILD)/,storage/key_stamps.o etcd_api/password.o)
+
 # These parsers share their files with code that needs a server.  Reaching that code crashes.
-$(FUZZ_BUILD)/fuzz_token $(FUZZ_BUILD)/fuzz_backup: FUZZ_LDFLAGS += \
+$(addprefix $(FUZZ_BUILD)/fuzz_,token backup migration): FUZZ_LDFLAGS += \
 	-no-pie -Wl,--unresolved-symbols=ignore-in-object-files
 
 $(FUZZ_BUILD)/fuzz_record.o: test/raft/replay.c
 
-# Calls the rest of store-etcd, which only this target stands in for.
-$(FUZZ_BUILD)/fuzz_http1: $(FUZZ_BUILD)/etcd/http1.o
+# Calls the rest of store-etcd, which only these targets stand in for.
+$(FUZZ_BUILD)/fuzz_http1: $(FUZZ_BUILD)/etcd/http1.o $(FUZZ_BUILD)/etcd/websocket.o
+$(FUZZ_BUILD)/fuzz_websocket: $(FUZZ_BUILD)/etcd/origin.o $(FUZZ_BUILD)/etcd/websocket.o
+$(FUZZ_BUILD)/fuzz_http1 $(FUZZ_BUILD)/fuzz_websocket: FUZZ_LDFLAGS += -lwslay
 
 $(FUZZ_BUILD)/fuzz_%: $(FUZZ_BUILD)/fuzz_%.o $(FUZZ_OBJS)
 	$(FUZZ_CLANG) $(FUZZ_SANITIZE) -fsanitize=fuzzer -o $@ $^ \

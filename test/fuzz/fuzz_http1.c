@@ -85,6 +85,12 @@ call_next_message_length(Call *call)
 	return 0;
 }
 
+size_t
+call_cors_fields(const Call *call, HeaderField *fields)
+{
+	return 0;
+}
+
 bool
 call_is_finished(const Call *call)
 {

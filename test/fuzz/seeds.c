@@ -154,15 +154,25 @@ write_requests(void)
 	static const char txn[] = "\x0a\x05\x1a\x01" "a\x20\x01\x12\x05\x12\x03\x0a\x01" "a"
 		"\x1a\x07\x0a\x05\x0a\x01" "a\x20\x01";
 	static const char *const json[] = {
-		"\x01{\"key\":\"YQ==\",\"value\":\"Yg==\",\"lease\":\"7\",\"prev_kv\":true}",
+		"\x01{\"key\":\"YQ==\",\"value\":\"Yg==\",\"lease\":0.70e+1,\"prev_kv\":true}",
 		"\x03{\"compare\":[{\"key\":\"YQ==\",\"target\":\"MOD\",\"mod_revision\":\"1\"}],"
 		"\"success\":[{\"request_range\":{\"key\":\"YQ==\"}}]}"
 	};
 	static const char *const http[] = {
 		"POST /v3/kv/put HTTP/1.1\r\nContent-Length: 2\r\n\r\n{}GET /health HTTP/1.0\r\n\r\n",
-		"POST /v3/watch HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n2\r\n{}\r\n0\r\n\r\n"
+		"POST /v3/watch HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n2\r\n{}\r\n0\r\n\r\n",
+		"GET /v3/watch HTTP/1.1\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n"
+		"Sec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n"
 	};
+	static const char frames[] = "\x01\x82\0\0\0\0*a\x89\x81\0\0\0\0p\x80\x81\0\0\0\0b"
+		"\x81\x82\0\0\0\0{}\x88\x80\0\0\0\0";
+	static const char stamps[] = "\x0a\x0b\x0a\x01" "a\x10\x01\x18\x02\x20\x03\x28\x04";
+	static const char hash[] =
+		"JDJhJDA0JGFhYWFhYWFhYWFhYWFhYWFhYWFhYWFhYWFhYWFhYWFhYWFhYWFhYWFhYWFhYWFhYWFhYWFh";
 
+	write_seed("websocket", 0, frames, sizeof(frames) - 1);
+	write_seed("migration", 0, stamps, sizeof(stamps) - 1);
+	write_seed("migration", 1, hash, sizeof(hash) - 1);
 	write_seed("etcd", 0, put, sizeof(put) - 1);
 	write_seed("etcd", 1, txn, sizeof(txn) - 1);
 	for (int i = 0; i < lengthof(json); i++)

@@ -3,10 +3,18 @@
 import unittest
 from pathlib import Path
 
-from harness import MirrorCase
+import psycopg2
+from harness import MirrorCase, until
 from sources import Simulation
+from storectl.database import Session
+from storectl.errors import CommandError
 from storectl.etcd import client as etcd
+from storectl.etcd.calls import call
 from storectl.etcd.messages import put
+from storectl.etcd.stamps import Stamps
+
+PUT_RESOURCE = """SELECT store.put(jsonb_build_object('apiVersion', 'v1', 'kind', 'Note',
+    'metadata', jsonb_build_object('name', %s)))"""
 
 
 class Migration(MirrorCase):
@@ -17,21 +25,101 @@ class Migration(MirrorCase):
     def cutover(self, *arguments):
         return self.storectl(self.source.url, "--cutover", "--yes", *arguments)
 
-    def test_locks_keep_their_order(self):
-        queue = [self.prefix + name for name in (b"c", b"a", b"d", b"b")]
-        events = [self.prefix + name for name in (b"event2", b"event1")]
-        for lease, key in enumerate(queue + events, 1):
-            self.source.write(key, b"k8s\0" if key in events else key, lease)
-        self.source.write(queue[0], b"proclaimed", 1)
-        self.assertRegex(self.cutover(), "^0 verified 6 keys and carried 6 leases")
-        self.assertEqual(self.copy(), self.source.contents())
-        query = "SELECT create_revision, lease FROM store.keys WHERE key = %s"
-        rows = [self.session.rows(query, key)[0] for key in queue]
-        revisions = [row["create_revision"] for row in rows]
-        self.assertEqual(revisions, sorted(set(revisions)))
-        self.assertEqual([row["lease"] for row in rows], [1, 2, 3, 4])
-        query = "SELECT create_revision FROM store.keys WHERE key = %s"
-        self.assertEqual(self.session.value(query, events[1]), revisions[0], "Events stay")
+    def stamps(self):
+        """Return the version, the revisions and the lease of each key, there and here."""
+        columns = "version", "create_revision", "mod_revision", "lease"
+        query = f"SELECT {', '.join(columns)} FROM store.keys WHERE key = %s"
+        state = self.source.state(self.source.revision())
+        theirs = [{name: getattr(kv, name) for name in columns} for kv in state.values()]
+        return theirs, [self.session.rows(query, key)[0] for key in state]
+
+    def fill(self):
+        for lease, name in enumerate((b"c", b"a", b"d", b"b", b"a", b"c", b"c")):
+            self.source.write(self.prefix + name, b"%d" % lease, lease % 2 and lease + 100)
+
+    def assert_new_mod_revisions(self):
+        for theirs, ours in zip(*self.stamps(), strict=True):
+            self.assertGreaterEqual(ours.pop("mod_revision"), theirs.pop("mod_revision"))
+            self.assertEqual(ours, theirs)
+
+    def history(self):
+        return self.session.value("SELECT count(*) FROM store.event_history")
+
+    def test_other_history_is_compacted_only_on_request(self):
+        self.fill()
+        self.session.rows(PUT_RESOURCE, "kept")
+        self.assertRegex(self.cutover(), "(?s)^0 verified 4 .*new mod_revision.*--history compact")
+        self.assert_new_mod_revisions()
+        self.assertGreater(self.history(), 0)
+
+        self.assertRegex(self.storectl("--reopen", "--yes"), "^0 ")
+        unconfirmed = self.storectl(self.source.url, "--cutover", "--history=compact")
+        self.assertRegex(unconfirmed, "(?s)^5 .*This discards the recent history")
+        self.assertGreater(self.history(), 0)
+        watched = self.session.value("SELECT store.barrier()")
+        self.source.write(self.prefix + b"d", b"missed")
+        self.assertRegex(self.cutover("--history=compact"), "^0 verified 4 ")
+        self.assertEqual(*self.stamps())
+        self.assertEqual(self.history(), 0)
+        self.assertTrue(self.session.value("SELECT bool_and(agrees) FROM store.verify()"))
+        self.assertFalse(self.session.rows("SELECT * FROM store.check_integrity()"))
+
+        # The low mod_revision must not prove to a watcher that it has missed nothing.
+        self.session.rows(PUT_RESOURCE, "later")
+        self.session.rows("SELECT store.compact(store.barrier())")
+        query = "SELECT * FROM store_internal.etcd_changes(%s, %s, NULL, 0, NULL)"
+        with self.assertRaisesRegex(psycopg2.Error, "compacted"):
+            self.session.rows(query, watched, self.prefix + b"d")
+
+    def test_long_or_retained_history_is_kept(self):
+        self.fill()
+        self.session.rows("SELECT store.compact(store.barrier())")
+        retain = "SELECT store.retain(NULL, %s, origin => %s)"
+        origin = self.prefix.decode().rstrip("/")
+        self.session.rows(retain, "1 day", origin)
+        self.assertRegex(self.cutover("--history=compact"), "(?s)^1 .*retention has a rule")
+        self.assertRegex(self.cutover(), "(?s)^0 verified.*because store.retention has a rule")
+        self.assert_new_mod_revisions()
+        self.session.rows(retain, None, origin)
+        until(lambda: not self.session.rows("TABLE store.retention"), "the rule is gone")
+
+        self.assertRegex(self.storectl("--reopen", "--yes"), "^0 ")
+        self.session.rows("SELECT store.compact(store.barrier())")
+        self.addCleanup(self.configure, "RESET store.history_retention")
+        self.configure("SET store.history_retention = '7d'")
+        self.assertRegex(self.cutover(), "(?s)^0 verified.*to spare the store's history")
+
+    def configure(self, change):
+        self.session.rows(f"ALTER SYSTEM {change}")
+        self.session.rows("SELECT pg_reload_conf()")
+        expected = "7d" if "7d" in change else "1h"
+        until(lambda: self.session.value("SHOW store.history_retention") == expected, "a reload")
+
+    def test_restamping_is_guarded(self):
+        key = self.prefix + b"k"
+        revision = self.target().call("KV/Txn", success=[put(key)]).header.revision
+        self.session.rows("SELECT store.put_role('writer')")
+        self.session.rows("SELECT store.grant_access('writer', 'write-keys', key => %s)", key)
+        writer = Session({"user": "writer"})
+        self.addCleanup(writer.connection.close)
+
+        def restamp(session, name=key, create=1, mod=revision, version=7, expected=revision):
+            stamps = [Stamps(name, create, mod, version, expected)._asdict()]
+            call(session, "Migration/Restamp", stamps=stamps)
+            query = "SELECT ARRAY[create_revision, mod_revision, version] FROM store.keys"
+            return self.session.value(f"{query} WHERE key = %s", key)
+
+        self.assertRaisesRegex(CommandError, "only compacted", restamp, self.session, mod=1)
+        self.session.rows("SELECT store.compact(store.barrier())")
+        self.assertRaisesRegex(CommandError, "only compacted", restamp, self.session, mod=2**50)
+        self.assertRaisesRegex(CommandError, "denied", restamp, writer, mod=1)
+        self.assertRaisesRegex(CommandError, "denied", restamp, writer, name=b"other")
+        for wrong in {"version": 0}, {"create": 0}, {"create": revision + 1}, {"version": -1}:
+            self.assertRaisesRegex(CommandError, "invalid", restamp, writer, **wrong)
+        unchanged = restamp(self.session, mod=1, expected=1)
+        self.assertEqual(unchanged, [revision, revision, 1])
+        self.assertEqual(restamp(writer), [1, revision, 7])
+        self.assertEqual(restamp(self.session, mod=1), [1, 1, 7])
 
     def test_second_cutover(self):
         a, b, leased = (self.prefix + name for name in (b"a", b"b", b"leased"))

@@ -9,7 +9,8 @@ from http.client import HTTPConnection
 
 from harness import MirrorCase
 from storectl.errors import CommandError
-from storectl.etcd.client import MIRROR_RECORDS, Etcd
+from storectl.etcd.client import Etcd
+from storectl.keys import MIRROR_RECORDS
 from storectl.etcd.messages import delete, pb, put
 from storectl.keys import prefix_end
 from storectl.mirror.target import Conflict
@@ -82,9 +83,9 @@ class Refusal(MirrorCase):
             query = "SELECT store_internal.etcd_call('KV/Txn', %s)"
             return bytes(self.session.value(query, request.SerializeToString()))
 
-        for prefix in b"/other/", b"/own", b"/", b"\xff":
+        for prefix in b"/other/", b"/own", b"/", b"\xff", b"":
             self.assertIn(b"permission denied", reserve(prefix), prefix)
-        for prefix in b"/own/", b"", b"s", b"store/mirror:":
+        for prefix in b"/own/", b"s", b"store/mirror:":
             self.assertEqual(reserve(prefix)[0], 0, prefix)
         keys = b"/own/a", b"/other/a", b"s", MIRROR_RECORDS + b"/own/"
         self.assertEqual(self.refusals(map(delete, keys)), [True, False, False, False])

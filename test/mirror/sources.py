@@ -72,6 +72,7 @@ class Simulation:
             kv = pb.KeyValue(
                 key=key, value=value, lease=lease, create_revision=created, mod_revision=revision
             )
+            kv.version = 1 if created == revision else old.kv.version + 1
             if not is_sent:
                 self.unsent.add(revision)
             self.events.append(pb.Event(deleted=value is None, kv=kv))
@@ -147,23 +148,22 @@ class RealEtcd:
         self.snapshots = 0
         self.start()
 
-    def start(self):
+    def start(self, password=None):
         flags = f"--listen-client-urls={self.url} --advertise-client-urls={self.url}"
         flags += f" --listen-peer-urls={self.peer} --log-level=fatal --unsafe-no-fsync"
-        flags += " --heartbeat-interval=20 --election-timeout=100"
+        flags += " --heartbeat-interval=20 --election-timeout=100 --bcrypt-cost=4"
         self.process = subprocess.Popen(["etcd", *self.member, *flags.split()])
-        until(self.connect, "etcd starts")
+        until(lambda: self.connect(password), "etcd starts")
 
-    def connect(self):
-        self.client = Etcd(self.url)
+    def connect(self, password):
         with suppress(CommandError):
+            self.client = Etcd(self.url, login=password and ("root", password))
             return self.revision()
-        self.client.close()
         return None
 
-    def stop(self):
+    def stop(self, is_clean=False):
         self.client.close()
-        self.process.kill()
+        self.process.terminate() if is_clean else self.process.kill()
         self.process.wait()
 
     def run(self, *command):
@@ -183,14 +183,15 @@ class RealEtcd:
         self.write(b"compact_rev_key", b"")  # a revision cannot be compacted twice
         self.run("etcdctl", f"--endpoints={self.url}", "compaction", str(self.revision()))
 
-    def snapshot(self):
+    def snapshot(self, password=None):
         self.snapshots += 1
         path = f"{self.directory}/{self.snapshots}.db"
-        self.run("etcdctl", f"--endpoints={self.url}", "snapshot", "save", path)
+        login = [f"--user=root:{password}"] if password else []
+        self.run("etcdctl", f"--endpoints={self.url}", *login, "snapshot", "save", path)
         return path
 
-    def restore(self, snapshot):
+    def restore(self, snapshot, password=None):
         self.stop()
         shutil.rmtree(f"{self.directory}/etcd")
         self.run("etcdutl", "snapshot", "restore", snapshot, *self.member)
-        self.start()
+        self.start(password)

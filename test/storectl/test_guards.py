@@ -12,7 +12,8 @@ import psycopg2
 
 from storectl import integrity
 from storectl.backup.snapshot_file import SnapshotFile
-from storectl.backup.tenant import records, restoring, sources
+from storectl.backup import records
+from storectl.backup.tenant import restoring, sources
 from storectl.cluster.enrollment import Enrollment
 from storectl.commands import snapshot
 from storectl.database import Session
@@ -23,6 +24,8 @@ from storectl.host import configuration, creation, major_upgrade, server, settin
 from storectl.mirror import cutover, feed
 from storectl.mirror.follower import Follower
 from storectl.mirror.target import Checkpoint, Conflict, Target
+
+NO_STORE = {name: MagicMock() for name in ("Session", "kept_alive", "stamps", "compaction")}
 
 
 def kine_follower():
@@ -115,10 +118,12 @@ class Guards(unittest.TestCase):
         plain, leased = cutover.Stored(b"v", 9, 0), cutover.Stored(b"v", 9, 7)
         listed = {b"/r/a": plain, b"/r/b": leased}
 
-        def finish(stored):
+        def finish(stored, is_exact=False):
             job = cutover.Cutover(Mock(target=Mock(contents=lambda: dict(stored))))
-            job.listed = listed
-            job.finish()
+            job.listed, job.is_exact = listed, is_exact
+            job.leases = {7: cutover.Choice(7, 60, exists=True)}
+            with patch.multiple(cutover, **NO_STORE), patch.object(job, "carry_leases"):
+                job.finish()
             return job.target.state.phase
 
         self.assertEqual(finish(listed), "finished")
@@ -127,10 +132,16 @@ class Guards(unittest.TestCase):
             {b"/r/b": leased},
             listed | {b"/r/a": plain._replace(digest=b"w")},
             listed | {b"/r/a": plain._replace(mod_revision=8)},
+            listed | {b"/r/a": plain._replace(version=2)},
+            listed | {b"/r/a": plain._replace(create_revision=2)},
             listed | {b"/r/b": plain},
+            listed | {b"/r/b": leased._replace(lease=8)},
             listed | {b"/r/c": plain},
         ):
             self.assertRaisesRegex(CommandError, "changed during the cutover", finish, stored)
+        later = listed | {b"/r/a": plain._replace(mod_revision=10)}
+        self.assertEqual(finish(later), "finished")
+        self.assertRaisesRegex(CommandError, "changed during the cutover", finish, later, True)
 
     def test_cutover_does_not_trust_a_damaged_copy(self):
         follower = kine_follower()
@@ -166,7 +177,7 @@ class Guards(unittest.TestCase):
             path = Path(directory, "backup")
             previous = b"STORESNP\0\0\0\1".ljust(544, b"\0")
             path.write_bytes(previous)
-            options = Namespace(file=path, keep=None, history=False, prefix=None)
+            options = Namespace(file=path, keep=None, history=False, prefix=None, format="store")
             download = Mock(return_value=[previous[:-1] + b"x"])
             with patch.object(snapshot, "download", download), members(MagicMock()):
                 self.assertRaisesRegex(CommandError, "truncated", snapshot.save, options)
@@ -198,7 +209,7 @@ class Guards(unittest.TestCase):
         follower.target.commit.side_effect = KeyboardInterrupt
         step = cutover.Cutover(follower)
         step.leased = {b"/r/a": 7}
-        with patch.multiple(step, ttl_of=lambda _: 60, grant=lambda _: {7: 7}):
+        with patch.multiple(cutover, **NO_STORE):
             self.assertRaises(KeyboardInterrupt, step.finish)
         self.assertEqual(follower.target.state.revision, 0)
 
@@ -300,7 +311,7 @@ class TenantRestore(unittest.TestCase):
 
     def saved(self):
         path = self.directory / "blue"
-        path.write_bytes(b"".join(records.write(b"/blue/", 9, None, self.KEYS)))
+        path.write_bytes(b"".join(records.write(b"/blue/", 9, self.KEYS)))
         return path
 
     def left_by_interrupted_rollback(self):

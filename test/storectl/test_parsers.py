@@ -17,7 +17,7 @@ from storectl.manifest import columns, limits
 from storectl.manifest.printer import print_yaml
 from storectl.manifest.reader import Reader
 from storectl.backup.snapshot_file import SnapshotFile
-from storectl.backup.tenant import records
+from storectl.backup import records
 
 SEED = int(os.environ.get("SEED") or 1)
 ROUNDS = int(os.environ.get("FUZZ_ROUNDS", "2000"))
@@ -190,7 +190,7 @@ class Properties(unittest.TestCase):
                     for i in range(rng.randrange(4))
                 ]
                 saved.append(records.Lease(-rng.randrange(2**63), 60))
-                content = bytearray(b"".join(records.write(b"/a/", 7, None, saved)))
+                content = bytearray(b"".join(records.write(b"/a/", 7, saved)))
                 path.write_bytes(content)
                 self.assertEqual(list(records.read(SnapshotFile.verify(path), b"/a/")), saved)
 

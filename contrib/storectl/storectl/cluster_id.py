@@ -3,6 +3,9 @@
 from uuid import UUID
 
 FOUNDED, RECOVERED = 0x80, 0x81
+# Revisions from here on come from a faster clock; see src/cluster/revision_clock.h.
+HIGH_REVISION = 10**14
+SMALL_MARK = b"\x00\x04\x80"
 
 
 def founding_time(cluster_id: str) -> int:
@@ -13,6 +16,12 @@ def founding_time(cluster_id: str) -> int:
 
 def is_recovered(cluster_id: str) -> bool:
     return UUID(cluster_id).bytes[6] == RECOVERED
+
+
+def has_high_revisions(cluster_id: str) -> bool:
+    """Tell whether a cluster's revisions began at the Unix time in microseconds."""
+    data = UUID(cluster_id).bytes
+    return data[6] == RECOVERED and data[4:6] + data[8:9] != SMALL_MARK
 
 
 def is_related(one: str, other: str) -> bool:

@@ -10,17 +10,28 @@ import re
 import sys
 import time
 from argparse import Namespace
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 
 from storectl.errors import CommandError, Exit
 
 # Control characters other than the line feed, and those that break or reorder a line.
 CONTROL = re.compile(r"[\0-\t\v-\x1f\x7f-\x9f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]")
+PROGRESS_BYTES = 100 * 1024 * 1024
 
 
 def progress(message: str) -> None:
     """Indent continuation lines, so that quoted text cannot pass for another message."""
     print("\n  ".join(map(printable, message.split("\n"))), file=sys.stderr, flush=True)
+
+
+def with_progress(activity: str, chunks: Iterable[bytes]) -> Iterator[bytes]:
+    done = shown = 0
+    for chunk in chunks:
+        yield chunk
+        done += len(chunk)
+        if done - shown >= PROGRESS_BYTES:
+            shown = done
+            progress(f"{activity} {done >> 20} MB")
 
 
 def warn(message: str) -> None:

@@ -6,8 +6,10 @@
 // server is sent its own number; what it answers is counted by one again.
 //
 //	compare --etcd HOST:PORT --store HOST:PORT [--seed N] [--requests N]
+//	compare --etcd HOST:PORT --fill [--seed N] [--requests N]
 //
-// Both must be empty, and nothing else may write to them.
+// Both must be empty, or have the same keys and no history. Nothing else may write to
+// them. With --fill, the requests go to the etcd alone, to give a migration something to move.
 package main
 
 import (
@@ -118,17 +120,40 @@ func run(pair *pair, seed uint64, requests int) (differences int) {
 	return differences
 }
 
+// fill sends requests to the first server of a pair, and then leaves it some keys.
+func fill(pair *pair, seed uint64, requests int) {
+	g := &generator{Rand: rand.New(rand.NewPCG(seed, 1)), pair: pair}
+	for n := range requests + 200 {
+		request := g.request()
+		if n >= requests {
+			request = g.putRequest()
+		}
+		a := pair[0].ask(request)
+		pair.noteRevision([2]answer{a, a})
+		pair[0].countByOne(a.message)
+		g.learn(request, a)
+	}
+}
+
 func main() {
 	etcd := flag.String("etcd", "", "HOST:PORT of an etcd")
 	store := flag.String("store", "", "HOST:PORT of the store's endpoint")
 	seed := flag.Uint64("seed", uint64(time.Now().UnixNano()), "replays a run")
 	requests := flag.Int("requests", 100000, "how many to send")
+	fills := flag.Bool("fill", false, "only send them to the etcd")
 	flag.Parse()
+	if *fills {
+		store = etcd
+	}
 	fmt.Printf("seed %d\n", *seed)
 	pair, err := connect(*etcd, *store)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(2)
+	}
+	if *fills {
+		fill(pair, *seed, *requests)
+		return
 	}
 	started := time.Now()
 	differences := run(pair, *seed, *requests)

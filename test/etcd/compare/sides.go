@@ -32,6 +32,7 @@ type answer struct {
 type side struct {
 	conn      *grpc.ClientConn
 	revisions []int64
+	inherited int    // how many of those it had at the start
 	token     string // sent with each request, unless empty
 }
 
@@ -48,14 +49,20 @@ func connect(addresses ...string) (*pair, error) {
 			return nil, err
 		}
 		p[i] = &side{conn: conn}
-		a := p[i].ask(&pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, CountOnly: true})
+		a := p[i].ask(&pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, KeysOnly: true})
 		if a.err != nil {
 			return nil, fmt.Errorf("%s: %w", address, a.err)
 		}
-		if a.message.(*pb.RangeResponse).Count != 0 {
-			return nil, fmt.Errorf("%s is not empty", address)
+		revisions := []int64{headerOf(a.message).Revision}
+		for _, kv := range a.message.(*pb.RangeResponse).Kvs {
+			revisions = append(revisions, kv.CreateRevision, kv.ModRevision)
 		}
-		p[i].revisions = []int64{headerOf(a.message).Revision}
+		slices.Sort(revisions)
+		p[i].revisions = slices.Compact(revisions)
+		p[i].inherited = len(p[i].revisions)
+	}
+	if !slices.Equal(p[0].revisions[:p[0].inherited-1], p[1].revisions[:p[1].inherited-1]) {
+		return nil, fmt.Errorf("the keys of %v have different revisions", addresses)
 	}
 	return &p, nil
 }
@@ -325,7 +332,7 @@ func (s *side) events() (texts []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	start := int64(2)
+	start := int64(s.inherited + 1)
 	for {
 		err = stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{
 			CreateRequest: &pb.WatchCreateRequest{Key: []byte{0}, RangeEnd: []byte{0},

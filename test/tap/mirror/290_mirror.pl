@@ -130,7 +130,7 @@ put_all("\0\xff", 0, map { "plain/$_" } 1 .. 300);
 set_color(0, 0);
 sql(q{SELECT put('/green/a', 'x')});
 
-fails([ @mirror, '--prefix=' ], 2, qr/must not be empty/, 'an empty prefix');
+fails([ @mirror, '--prefix=' ], 1, qr/into a new store/, 'all keys, beside others');
 fails([ @blue, '--dsn=user=tenant' ], 1, qr/permission denied.*write-keys/s, 'a missing grant');
 fails([ @blue, '--from-key', $old->file('app.key') ], 1, qr/could not load/, 'a wrong key file');
 

@@ -41,7 +41,7 @@ sql(q{CREATE ROLE copier LOGIN; SELECT store.grant_keys('copier', 'write');
 sql(q{SELECT put('/registry/' || i % 4, 'x') FROM generate_series(1, 200) AS i}, $source);
 
 killed_after('store.remove_member', 2);
-killed_after('store.restore_as_new_cluster', 1);
+killed_after('store_internal.advance_revisions', 1);
 fails([ @cutover, '--dsn=user=copier' ],
 	1, qr/has not finished/, 'a role that cannot rebuild the members does not report success');
 killed_after('store.rejoin', 2);

@@ -1,4 +1,4 @@
-# A cutover keeps the order of locks, and a second one never succeeds with stale data.
+# A cutover keeps versions and revisions, and a second one never succeeds with stale data.
 
 use strict;
 use warnings;

@@ -2,15 +2,17 @@
 
 import fcntl
 import hashlib
+import io
 import os
 import tempfile
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
+from typing import Any, BinaryIO
 from urllib.parse import quote
 
 from storectl.backup.snapshot_file import MEGABYTE, SnapshotFile
-from storectl.cluster_id import founding_time
+from storectl.cluster_id import HIGH_REVISION, founding_time, is_related
 from storectl.errors import CommandError
 from storectl.files import sync_directory, write_file
 from storectl.output import progress, warn
@@ -34,25 +36,45 @@ def delete_abandoned_parts(directory: Path) -> None:
                 os.close(descriptor)
 
 
+class PacedFile(io.BufferedWriter):
+    """Syncs after every few megabytes, and when it is flushed."""
+
+    unsynced = 0
+
+    def write(self, data: Any) -> int:
+        self.unsynced += len(data)
+        length = super().write(data)
+        if self.unsynced >= MAX_UNSYNCED_BYTES:
+            self.flush()
+        return length
+
+    def flush(self) -> None:
+        super().flush()
+        os.fsync(self.fileno())
+        self.unsynced = 0
+
+
 @contextmanager
-def received(directory: Path, chunks: Iterable[bytes]) -> Iterator[SnapshotFile]:
-    """Write a private, temporary file and verify it.  It is deleted unless it is published."""
+def part(directory: Path) -> Iterator[tuple[Path, BinaryIO]]:
+    """Create a private, temporary file.  It is deleted unless it is published."""
     delete_abandoned_parts(directory)
     descriptor, name = tempfile.mkstemp(dir=directory, prefix=PART_PREFIX)
-    with os.fdopen(descriptor, "wb") as stream:
-        try:
-            fcntl.flock(stream, fcntl.LOCK_EX)
-            unsynced = 0
-            for chunk in chunks:
-                unsynced += stream.write(chunk)
-                if unsynced >= MAX_UNSYNCED_BYTES:
-                    os.fsync(descriptor)
-                    unsynced = 0
-            stream.flush()
-            os.fsync(descriptor)
-            yield SnapshotFile.verify(Path(name))
-        finally:
-            Path(name).unlink(missing_ok=True)
+    try:
+        with PacedFile(io.FileIO(descriptor, "wb")) as stream:
+            fcntl.flock(stream, fcntl.LOCK_SH)
+            yield Path(name), stream
+    finally:
+        Path(name).unlink(missing_ok=True)
+
+
+@contextmanager
+def received(directory: Path, chunks: Iterable[bytes]) -> Iterator[SnapshotFile]:
+    """Write such a file, and verify it."""
+    with part(directory) as (path, stream):
+        for chunk in chunks:
+            stream.write(chunk)
+        stream.flush()
+        yield SnapshotFile.verify(path)
 
 
 def kept(reason: str) -> CommandError:
@@ -98,6 +120,30 @@ def publish(new: SnapshotFile, path: Path) -> None:
         check_supersedes(new, old)
     new.path.replace(path)
     sync_directory(path.parent)
+
+
+def refuse_existing(path: Path) -> None:
+    """A file of etcd's format does not name its cluster, and may be the last backup of an etcd."""
+    if path.exists() and not (path.is_file() and path.stat().st_size == 0):
+        raise kept(f"{path} exists")
+
+
+def publish_new(new: Path, path: Path) -> None:
+    refuse_existing(path)
+    new.replace(path)
+    sync_directory(path.parent)
+
+
+def high_revision_beside(file: SnapshotFile) -> int:
+    """Return the revision of a related snapshot in a file's directory, if it is high; or 0."""
+    for path in file.path.parent.glob("*.snapshot") if file.cluster_id else []:
+        with suppress(CommandError, OSError):
+            other = SnapshotFile.peek(path)
+            is_ours = other.cluster_id and is_related(other.cluster_id, str(file.cluster_id))
+            # A damaged header must not make the revisions jump.
+            if is_ours and other.revision >= HIGH_REVISION and other.is_intact():
+                return other.revision
+    return 0
 
 
 def dated_name(file: SnapshotFile) -> str:

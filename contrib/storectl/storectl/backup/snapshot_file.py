@@ -15,7 +15,7 @@ from storectl.errors import CommandError
 MAGIC = b"STORESNP"
 HEADER = struct.Struct(">8sIqq")
 LENGTH = struct.Struct(">i")
-PREFIX_FORMAT = 3
+STATE_FORMAT, PREFIX_FORMAT = 1, 3
 MAX_PREFIX_BYTES = 2048
 CHECKSUM_BYTES = 32
 MEGABYTE = 1024 * 1024
@@ -119,6 +119,18 @@ class SnapshotFile:
         for chunk in read_chunks(self.path, self.size - CHECKSUM_BYTES):
             digest.update(chunk)
         return digest.digest() == self.checksum
+
+    def chunks(self) -> Iterator[bytes]:
+        """Yield what store.restore_snapshot() reads."""
+        return read_chunks(self.path)
+
+    def excesses(self, prefix: bytes | None) -> Iterator[str]:
+        """Describe what is beyond the store's limits, within a prefix or at all."""
+        return iter(())
+
+    @property
+    def is_of_etcd(self) -> bool:
+        return False
 
     @property
     def has_history(self) -> bool:

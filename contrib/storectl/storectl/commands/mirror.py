@@ -5,10 +5,12 @@
   storectl mirror unix:///var/lib/rancher/k3s/server/kine.sock --origin /edge
   storectl mirror --status
   storectl mirror http://etcd:2379 --cutover
+  storectl mirror http://etcd:2379 --cutover --prefix ''
 
 The source is only read.  The position is kept in the store, so repeating the
 command resumes the mirror.  To finish a migration, stop the source's clients
-and repeat the command with --cutover.
+and repeat the command with --cutover.  Keys keep their versions, revisions and
+leases.  An empty prefix selects all keys, and then the users and roles too.
 """
 
 import codecs
@@ -21,6 +23,7 @@ from pathlib import Path
 from storectl import arguments
 from storectl.database import connect
 from storectl.errors import CommandError, Exit
+from storectl.keys import MIRROR_RECORDS
 from storectl.mirror import api
 from storectl.output import Table, confirm, report
 
@@ -52,6 +55,10 @@ def configure(parser: ArgumentParser) -> None:
     add("--advance-revisions", action="store_true", help=text)
     text = "pause between comparisons with the source (default: %(default)s)"
     add("--compare-interval", type=seconds, default=60, metavar="SECONDS", help=text)
+    text = "with --cutover: compact the history so that keys keep their mod_revision, or keep it"
+    text += " (default: compact, unless the store has other history than the mirror's last hour)"
+    add("--history", choices=("compact", "keep"), help=text)
+    add("--without-users", action="store_true", help="with --cutover: copy no users or roles")
     api.add_arguments(parser)
     one_of = parser.add_mutually_exclusive_group().add_argument
     one_of("--cutover", action="store_true", help="verify, carry leases, and end the mirror")
@@ -76,7 +83,7 @@ def read_login(options: Namespace) -> tuple[str, str] | None:
     raise CommandError(message, code=Exit.USAGE)
 
 
-def destination(options: Namespace, reserved: bytes) -> bytes:
+def destination(options: Namespace) -> bytes:
     prefix: bytes = options.prefix
     if options.origin is not None:
         if not (options.origin.startswith(b"/") and options.origin.strip(b"/")):
@@ -84,9 +91,12 @@ def destination(options: Namespace, reserved: bytes) -> bytes:
         # As in --etcd-prefix, the final slash is optional.
         options.prefix = prefix.rstrip(b"/") + b"/"
         prefix = options.origin.rstrip(b"/") + b"/"
-    if not prefix.strip(b"\xff") or reserved.startswith(prefix) or prefix.startswith(reserved):
-        message = f'the prefix must not be empty or overlap "{reserved.decode()}"'
-        raise CommandError(message, 'Use "/" for all keys of Kubernetes.', Exit.USAGE)
+    overlaps = MIRROR_RECORDS.startswith(prefix) or prefix.startswith(MIRROR_RECORDS)
+    if prefix and (overlaps or not prefix.strip(b"\xff")):
+        message = f'the prefix must not overlap "{MIRROR_RECORDS.decode()}"'
+        raise CommandError(
+            message, 'Use "/" for all keys of Kubernetes, or "" for all.', Exit.USAGE
+        )
     return prefix
 
 
@@ -107,6 +117,8 @@ def run(options: Namespace) -> Exit:
     if any(api_options) and not options.kubeconfig:
         message = "--context, --kinds, --skip-kinds and --secret-values require --kubeconfig"
         raise CommandError(message, code=Exit.USAGE)
+    if (options.history or options.without_users) and not options.cutover:
+        raise CommandError("--history and --without-users require --cutover", code=Exit.USAGE)
     if options.kubeconfig and options.cutover:
         message = "a mirror of an API server cannot be cut over"
         raise CommandError(message, "Mirror the cluster's etcd to migrate it.", Exit.USAGE)
@@ -120,9 +132,9 @@ def run(options: Namespace) -> Exit:
         return api.run(options)
 
     # Other commands import this module too, and should neither need gRPC nor wait for it.
-    from storectl.etcd.client import MIRROR_RECORDS, shown
+    from storectl.etcd.client import shown
 
-    options.destination = destination(options, MIRROR_RECORDS)
+    options.destination = destination(options)
     (copy if options.source else change)(options, shown(options.destination))
     return Exit.OK
 
@@ -168,6 +180,8 @@ def copy(options: Namespace, name: str) -> None:
             with follower.connected():
                 result = Cutover(follower).run()
             text = "verified {keys} keys and carried {leases} leases;"
+            if result["users"] or result["roles"]:
+                text += " copied {users} users and {roles} roles;"
             text += " revisions continue after {revision}, past the source's {source_revision}"
             report(options, result, text.format_map(result))
         else:

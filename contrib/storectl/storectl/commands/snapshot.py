@@ -4,6 +4,8 @@
   storectl snapshot save backups --keep 28 --history
   storectl snapshot status backup.snapshot
   storectl snapshot restore backup.snapshot
+  storectl snapshot restore etcd.db
+  storectl snapshot save etcd.db --format etcd
   storectl snapshot save blue.snapshot --prefix /blue/
   storectl snapshot restore blue.snapshot --prefix /blue/
   storectl snapshot restore --prefix /blue/ --at '2026-03-01 09:30+00'
@@ -12,6 +14,10 @@ The file is the same as that of "etcdctl snapshot save".  It holds resources,
 keys, leases, etcd users, the replicated roles and grants, revoked certificates
 and optionally the history.  Restoring requires a superuser, and a cluster or a
 first member without data.  If it is interrupted, repeat it.
+
+"status" and "restore" also take a snapshot of etcd 3.4 to 3.7, or the file
+member/snap/db of a stopped member.  --format etcd saves the keys, leases and
+etcd users for "etcdutl snapshot restore".
 
 With --prefix, only the etcd keys of one tenant are saved.  They are restored into
 a live store, from such a file, a full snapshot or the history.  That needs the
@@ -22,7 +28,7 @@ history neither replaces nor prunes one that has it.
 """
 
 from argparse import ArgumentParser, Namespace
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from contextlib import closing, suppress
 from dataclasses import replace
 from functools import partial
@@ -33,15 +39,15 @@ import psycopg2.errors
 
 from storectl import arguments, cluster_id, integrity
 from storectl.access import replicated, revocation
-from storectl.backup import backup_files
-from storectl.backup.snapshot_file import MEGABYTE, SnapshotFile, read_chunks
+from storectl.backup import backup_files, formats
+from storectl.backup.snapshot_file import NotASnapshotError, SnapshotFile
 from storectl.bundle import Bundle
 from storectl.cluster import recording
 from storectl.cluster.refounding import Refounding
 from storectl.cluster.survey import check_unfinished
 from storectl.database import Session, connect
 from storectl.errors import SUPERUSER_HINT, CommandError, Exit
-from storectl.output import Table, confirm, progress, report, warn
+from storectl.output import Table, confirm, progress, report, warn, with_progress
 
 # In the data directory.  Base backups skip files with this prefix.
 UPLOAD = "pgsql_tmp.store_snapshot"
@@ -85,6 +91,8 @@ def configure(parser: ArgumentParser) -> None:
             text = "only the etcd keys with this prefix, which must end with a slash"
             action.add_argument("--prefix", type=arguments.tenant_prefix, help=text)
         if run is save:
+            text = 'who can restore it: "store" (default), or "etcd"'
+            action.add_argument("--format", choices=("store", "etcd"), default="store", help=text)
             text = "include the recent history, and that retained by kind"
             action.add_argument("--history", action="store_true", help=text)
             text = "save a dated file in this directory, and keep the cluster's newest COUNT there"
@@ -98,18 +106,12 @@ def configure(parser: ArgumentParser) -> None:
             action.add_argument("--at", metavar="TIME", help=text)
             text = "with --prefix: only show the plan"
             action.add_argument("--dry-run", action="store_true", help=text)
+            text = "continue above this revision too, if clients have seen it"
+            action.add_argument("--after-revision", type=arguments.count, metavar="N", help=text)
+            text = "with --prefix: do not advance the revisions past those of another store"
+            action.add_argument("--allow-lower-revisions", action="store_true", help=text)
         restores = run is restore
         arguments.define(action, run, connects=run is not status, confirms=restores, waits=restores)
-
-
-def with_progress(activity: str, chunks: Iterable[bytes]) -> Iterator[bytes]:
-    done = shown = 0
-    for chunk in chunks:
-        yield chunk
-        done += len(chunk)
-        if done - shown >= 100 * MEGABYTE:
-            shown = done
-            progress(f"{activity} {done // MEGABYTE} MB")
 
 
 def show(options: Namespace, file: SnapshotFile) -> Exit:
@@ -160,6 +162,10 @@ def save_from(session: Session, options: Namespace, path: Path) -> SnapshotFile:
         # A server of release 0.2 does not name its cluster in the file.
         new = replace(file, cluster_id=file.cluster_id or session.cluster_id())
         check_cluster(options, new)
+        if options.format == "etcd":
+            from storectl.backup.etcd_format import writing  # protobuf is slow to import
+
+            return writing.convert(file, path)
         if not options.prefix:
             warn_of_local_grants(session)
         if options.history:
@@ -173,7 +179,11 @@ def save(options: Namespace) -> Exit:
     """Save a snapshot.  It replaces only an earlier snapshot of the same cluster."""
     path = options.file.resolve()
     is_dated = options.keep is not None
-    if not is_dated:
+    if options.format == "etcd":
+        if is_dated or options.history:
+            raise CommandError("--format etcd excludes --keep and --history", code=Exit.USAGE)
+        backup_files.refuse_existing(path)
+    elif not is_dated:
         backup_files.existing(path)  # to fail early
     elif options.keep < 1 or not path.is_dir():
         message = "--keep needs a positive count and an existing directory"
@@ -192,15 +202,18 @@ def save(options: Namespace) -> Exit:
 
 def status(options: Namespace) -> Exit:
     """Verify a snapshot's checksum and show what it holds."""
-    return show(options, SnapshotFile.verify(options.file))
+    file = formats.verify(options.file)
+    for excess in file.excesses(None):
+        warn(excess)
+    return show(options, file)
 
 
-def upload(session: Session, path: Path) -> str:
+def upload(session: Session, file: SnapshotFile) -> str:
     """Copy a file to the server through a large object that is never committed."""
     with closing(Session(session.parameters).connection) as connection:
         connection.autocommit = False
         staged = connection.lobject(mode="wb")
-        for chunk in with_progress("uploaded", read_chunks(path)):
+        for chunk in with_progress("uploaded", file.chunks()):
             staged.write(chunk)
         connection.cursor().execute("SELECT lo_export(%s, %s)", (staged.oid, UPLOAD))
     return UPLOAD
@@ -216,13 +229,29 @@ def peek_on_server(session: Session, path: Path) -> SnapshotFile:
         return bytes(session.value(query, str(path), offset, length))
 
     size = session.value("SELECT size FROM pg_stat_file(%s)", str(path))
-    return SnapshotFile.parse(path, size, read)
+    try:
+        return SnapshotFile.parse(path, size, read)
+    except NotASnapshotError as error:
+        raise CommandError(str(error), "For a snapshot of etcd, omit --on-server.") from None
 
 
-def load(job: Refounding, options: Namespace) -> None:
+def seen_revision(file: SnapshotFile, options: Namespace) -> int:
+    """Return a revision that the clients may know, although the file is older."""
+    bundle = options.certs and Bundle.load(options.certs)
+    is_high = bundle and bundle.cluster_id and cluster_id.has_high_revisions(bundle.cluster_id)
+    beside = 0 if options.on_server else backup_files.high_revision_beside(file)
+    return max(options.after_revision or 0, cluster_id.HIGH_REVISION if is_high else 0, beside)
+
+
+def load(job: Refounding, file: SnapshotFile, options: Namespace) -> None:
     job.check_reachable()
-    path = str(options.file) if options.on_server else upload(job.founder, options.file)
+    if file.is_of_etcd or options.after_revision:
+        feature = "restoring a snapshot of etcd" if file.is_of_etcd else "--after-revision"
+        replicated.require(job.founder, feature)
+    path = str(options.file) if options.on_server else upload(job.founder, file)
     query = "SELECT store.restore_snapshot(%s, %s)"
+    if replicated.has_objects(job.founder):
+        query = f"SELECT store_internal.restore_snapshot(%s, %s, {seen_revision(file, options):d})"
     try:
         job.founder.run_long("checking the snapshot", query, path, True)
     except psycopg2.Error:
@@ -258,6 +287,8 @@ def restore(options: Namespace) -> Exit:
     if options.on_server if options.prefix else options.at or options.dry_run:
         message = "--at and --dry-run require --prefix, and --on-server excludes it"
         raise CommandError(message, code=Exit.USAGE)
+    if options.allow_lower_revisions and not options.prefix:
+        raise CommandError("--allow-lower-revisions requires --prefix", code=Exit.USAGE)
     if options.prefix:
         from storectl.backup.tenant import restoring  # protobuf is slow to import
 
@@ -275,7 +306,7 @@ def refuse_replaced(job: Refounding, options: Namespace) -> None:
             )
 
 
-def restore_access(job: Refounding, options: Namespace) -> None:
+def restore_access(job: Refounding, file: SnapshotFile, options: Namespace) -> None:
     """Say what the operator has to do before clients can connect."""
     founder = job.founder
     if not replicated.is_available(founder):
@@ -289,7 +320,13 @@ def restore_access(job: Refounding, options: Namespace) -> None:
         )
     if names := founder.value(LOCKED_OUT):
         warn(f"these tenants were deleted or got a new key after the snapshot: {names}")
-    if not founder.value("SELECT EXISTS (TABLE store.grants)"):
+    has_grants = founder.value("SELECT EXISTS (TABLE store.grants)")
+    if not has_grants and file.is_of_etcd:
+        progress(
+            "A client that is no etcd user needs a role, as from"
+            ' "storectl grant kube write-keys --create".'
+        )
+    elif not has_grants:
         warn(
             "the snapshot holds no grants, as is usual before release 0.4; make them again with"
             ' "storectl grant"'
@@ -306,7 +343,9 @@ def restore_access(job: Refounding, options: Namespace) -> None:
 
 def restore_all(options: Namespace) -> Exit:
     """Restore on one member of an empty cluster, and rebuild the others from it."""
-    file = None if options.on_server else SnapshotFile.verify(options.file)
+    file = None if options.on_server else formats.verify(options.file)
+    if file:
+        formats.check_limits(file)
     session = connect(options)
     if not session.is_superuser():
         raise CommandError("restoring requires a superuser", SUPERUSER_HINT)
@@ -320,14 +359,14 @@ def restore_all(options: Namespace) -> Exit:
             refuse_replaced(job, options)
         try:
             if not is_resumed:
-                load(job, options)
+                load(job, file, options)
         finally:
             # An attempt that was killed can have left its upload on another member.
             for member in (job.founder, *job.others.values()):
                 delete_upload(member)
         job.rebuild()
         recording.record(job.founder, options.certs, is_new=True)
-        restore_access(job, options)
+        restore_access(job, file, options)
         check_contents(job, file, is_resumed=is_resumed)
         job.finish()
         revision = job.founder.value("SELECT compacted_revision FROM store.status")

@@ -6,9 +6,9 @@ from collections.abc import Sequence
 
 from storectl.database import Session
 from storectl.errors import CommandError, Exit, MemberError
-from storectl.etcd.client import MIRROR_RECORDS, shown, status_error
+from storectl.etcd.client import shown, status_error
 from storectl.etcd.messages import Message, classes_of
-from storectl.keys import prefix_end
+from storectl.keys import MIRROR_RECORDS, prefix_end
 
 RETRYABLE_CODES = (4, 14)  # DEADLINE_EXCEEDED and UNAVAILABLE
 NOT_FOUND, PERMISSION_DENIED, FAILED_PRECONDITION = 5, 7, 9

@@ -10,8 +10,8 @@ from typing import Any
 import grpc
 
 from storectl.errors import CommandError, Exit
-from storectl.etcd.messages import Message, classes_of, put
-from storectl.keys import prefix_end
+from storectl.etcd.messages import Message, classes_of, pb, put
+from storectl.keys import MIRROR_RECORDS, prefix_end
 from storectl.output import printable, warn
 
 log = logging.getLogger(__name__)
@@ -21,7 +21,6 @@ MAX_RESPONSE_BYTES = 32_000_000
 FIRST_PAGE_KEYS = 16  # fit into a response even at etcd's 1.5 MiB for each
 MIN_LONGEST_PAGE, MAX_LONGEST_PAGE = 100, 2000  # keys
 MAX_OTHER_PREFIXES = 20
-MIRROR_RECORDS = b"store/mirror:"
 # Keys that describe one datastore and are of no use in another.
 BOOKKEEPING = (b"compact_rev_key", MIRROR_RECORDS)
 # kine has no open-ended ranges, and its keys are text.
@@ -54,7 +53,7 @@ def status_error(server: str, status: str, text: str) -> CommandError:
 
 
 def shown(key: bytes) -> str:
-    return printable(key.decode(errors="backslashreplace"))
+    return printable(key.decode(errors="backslashreplace")) or '""'
 
 
 def tls_credentials(ca: str | None, cert: str | None, key: str | None) -> Any:
@@ -158,6 +157,14 @@ class Etcd:
     def watch(self, requests: Iterator[Message]) -> Iterator[Message]:
         try:
             yield from self.invoke(self.channel.stream_stream, "Watch/Watch", requests, None)
+        except grpc.RpcError as error:
+            raise status_error(self.url, error.code().name, error.details()) from None
+
+    def snapshot(self) -> Iterator[bytes]:
+        kind, request = self.channel.unary_stream, pb.SnapshotRequest()
+        try:
+            for response in self.invoke(kind, "Maintenance/Snapshot", request, None):
+                yield response.blob
         except grpc.RpcError as error:
             raise status_error(self.url, error.code().name, error.details()) from None
 

@@ -35,13 +35,29 @@ FIELDS = {
     "LeaseGrantRequest": "1:ttl:int64 2:id:int64",
     "LeaseGrantResponse": "2:id:int64",
     "LeaseRevokeRequest": "1:id:int64",
-    "LeaseRevokeResponse": "",
     "LeaseKeepAliveRequest": "1:id:int64",
     "LeaseKeepAliveResponse": "3:ttl:int64",
     "LeaseTimeToLiveRequest": "1:id:int64 2:keys:bool",
     "LeaseTimeToLiveResponse": "4:granted_ttl:int64 5:keys:*bytes",
     "AuthenticateRequest": "1:name:string 2:password:string",
     "AuthenticateResponse": "2:token:string",
+    "LeaseLeasesRequest": "",
+    "LeaseLeasesResponse": "2:leases:*LeaseRevokeRequest",
+    "Permission": "1:type:int32 2:key:bytes 3:range_end:bytes",
+    "UserOptions": "1:no_password:bool",
+    "UserAddRequest": "1:name:bytes 2:password:bytes 3:options:UserOptions 4:hashed_password:bytes",
+    "UserDeleteRequest": "1:name:bytes",
+    "UserGrantRoleRequest": "1:user:bytes 2:role:bytes",
+    "UserListRequest": "",
+    "UserListResponse": "2:names:*bytes",
+    "RoleAddRequest": "1:name:bytes",
+    "RoleGrantPermissionRequest": "1:name:bytes 2:permission:Permission",
+    "RoleRevokePermissionRequest": "1:name:bytes 2:key:bytes 3:range_end:bytes",
+    "RoleListRequest": "",
+    "RoleListResponse": "2:names:*bytes",
+    "AuthEnableRequest": "",
+    "SnapshotRequest": "",
+    "SnapshotResponse": "3:blob:bytes",
     "StatusRequest": "",
     "StatusResponse": "2:version:string",
     # The store's own; see src/etcd_api/quota_list.c.  A limit of -1 is none.
@@ -53,7 +69,20 @@ FIELDS = {
     "ClusterIdResponse": "2:id:string",
     # See src/etcd_api/postponed.c.
     "AwaitDeletionRequest": "1:key:bytes 2:range_end:bytes",
-    "AwaitDeletionResponse": "",
+    # See src/storage/key_stamps.c.
+    "Stamps": "1:key:bytes 2:create_revision:int64 3:mod_revision:int64 4:version:int64"
+    " 5:expected:int64",
+    "RestampRequest": "1:stamps:*Stamps",
+    # The records of src/storage/auth_store.c.
+    "StoredUser": "1:verifier:bytes 2:roles:*bytes",
+    "StoredRole": "1:permissions:*Permission",
+    "StoredAuthState": "1:enabled:bool 2:changes:int64",
+    # Those of etcd's database; see its api/authpb/auth.proto and leasepb/lease.proto.
+    "EtcdUser": "1:name:bytes 2:password:bytes 3:roles:*bytes 4:options:UserOptions",
+    "EtcdRole": "1:name:bytes 2:permissions:*Permission",
+    "EtcdLease": "1:id:int64 2:ttl:int64",
+    # For the methods whose response is not listed.
+    "Empty": "",
 }
 COMPARE_VALUE = 3
 
@@ -80,7 +109,7 @@ pb = define()
 def classes_of(method: str) -> tuple[Any, Any]:
     """Return the request and response classes of a method such as "KV/Range"."""
     name = method.partition("/")[2]
-    return getattr(pb, f"{name}Request"), getattr(pb, f"{name}Response")
+    return getattr(pb, f"{name}Request"), getattr(pb, f"{name}Response", pb.Empty)
 
 
 def put(key: bytes, **fields: object) -> Message:

@@ -34,6 +34,7 @@ DATA_FILES = (
     "store_last_check",
     "store_damage_log",
     "store_revoked_keys",
+    "store_high_revisions",
 )
 LIBRARIES = "shared_preload_libraries"
 STORED_SETTINGS = r"""

@@ -6,20 +6,25 @@ Every step can be repeated.  The checkpoint's phase pauses the following process
 import hashlib
 import time
 from collections import defaultdict
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 
 import psycopg2
 
 from storectl import integrity
+from storectl.access import replicated
+from storectl.backup.tenant.leases import Choice, kept_alive
+from storectl.database import Session
 from storectl.errors import CommandError
+from storectl.etcd import stamps
+from storectl.etcd.accounts import Accounts
 from storectl.etcd.calls import decode
 from storectl.etcd.client import Compacted, shown
 from storectl.etcd.messages import delete, pb, put
-from storectl.mirror import revisions, rollback
+from storectl.mirror import compaction, revisions, rollback, users
 from storectl.mirror.feed import Feed
 from storectl.mirror.follower import Follower
-from storectl.mirror.locks import LockOrder
 from storectl.mirror.target import FLUSH_REQUESTS, Stored
 
 # Longer than the 2 s between the leader election writes of Kubernetes' controllers.
@@ -37,7 +42,9 @@ class Cutover:
         self.leased: dict[bytes, int] = {}
         self.listed: dict[bytes, Stored] = {}  # the source's keys, under the store's names
         self.outdated: set[bytes] = set()  # keys with a lower mod_revision than in the source
-        self.locks = LockOrder(self.target)
+        self.is_exact = False  # keys keep their mod_revision
+        self.accounts = Accounts()
+        self.leases: dict[int, Choice] = {}  # the store's, by the source's ID
 
     def catch_up(self, feed: Feed, *, must_be_quiet: bool) -> int:
         """Apply the changes up to the source's current revision, and return that."""
@@ -63,7 +70,7 @@ class Cutover:
 
     def verify(self, revision: int) -> None:
         """Compare every key and value of both sides."""
-        listed, self.locks = [], LockOrder(self.target)
+        self.listed = {}
         with ThreadPoolExecutor(1) as pool:
             contents = pool.submit(self.checked_contents)
             for kv in self.source.scan(self.follower.prefix, revision):
@@ -71,18 +78,19 @@ class Cutover:
                 if value.startswith(BOUND_TO_KEY) and key != kv.key:
                     message = f"{shown(kv.key)} could not be decrypted under another prefix"
                     raise CommandError(message, "Migrate this cluster without --origin.")
-                listed.append((key, hashlib.sha256(value).digest(), kv.mod_revision, kv.lease))
-                self.locks.note(key, kv)
+                # kine leaves out the version, and sometimes the create_revision.
+                numbers = max(kv.version, 1), kv.create_revision or kv.mod_revision
+                digest = hashlib.sha256(value).digest()
+                self.listed[key] = Stored(digest, kv.mod_revision, kv.lease, *numbers)
         stored, different = contents.result(), []
-        self.count, self.leased, self.outdated = len(listed), {}, set()
-        self.listed = {entry[0]: Stored(*entry[1:]) for entry in listed}
-        for key, digest, mod_revision, lease in listed:
+        self.count, self.leased, self.outdated = len(self.listed), {}, set()
+        for key, (digest, mod_revision, lease, *_) in self.listed.items():
             ours = stored.pop(key, None)
             if ours is None or ours.digest != digest or ours.lease:
                 different.append(key)
             elif lease:
                 self.leased[key] = lease
-            elif ours.mod_revision < mod_revision:
+            elif ours.mod_revision < mod_revision and not self.is_exact:
                 self.outdated.add(key)
         if different := sorted([*different, *stored]):
             names = ", ".join(map(shown, different[:5]))
@@ -98,11 +106,13 @@ class Cutover:
             if ours is None:
                 is_right = bool(theirs.lease)
             else:
-                is_same = (ours.digest, bool(ours.lease)) == (theirs.digest, bool(theirs.lease))
-                is_right = is_same and ours.mod_revision >= theirs.mod_revision
+                lease = self.leases[theirs.lease].id if theirs.lease in self.leases else 0
+                revision = max(theirs.mod_revision, 0 if self.is_exact else ours.mod_revision)
+                is_right = ours == theirs._replace(mod_revision=revision, lease=lease)
+                is_right = is_right and bool(lease) == bool(theirs.lease)
             if not is_right:
                 wrong.append(key)
-        if wrong := sorted([*wrong, *stored, *self.locks.misplaced()]):
+        if wrong := sorted([*wrong, *stored]):
             message = f"keys that changed during the cutover: {len(wrong)}, such as"
             hint = "Stop the store's clients of this prefix, and repeat the command with --relist."
             raise CommandError(f"{message} {shown(wrong[0])}", hint)
@@ -130,36 +140,55 @@ class Cutover:
             return lease
         return int(self.source.call("Lease/LeaseTimeToLive", id=lease).granted_ttl)
 
-    def finish(self) -> int:
-        """Carry the leases and end the mirror.  Return the number of leases."""
-        keys = defaultdict(list)
+    def unused_leases(self) -> list[int]:
+        """A lease without keys belongs to no prefix."""
+        if self.follower.prefix or self.target.state.cluster_id == 0:
+            return []
+        return [lease.id for lease in self.source.call("Lease/LeaseLeases").leases]
+
+    def carry_leases(self, renewed: list[Choice]) -> None:
+        keys: dict[int, list[bytes]] = defaultdict(list, {id: [] for id in self.unused_leases()})
         for key, lease in self.leased.items():
             keys[lease].append(key)
         ttls = {lease: self.ttl_of(lease) for lease in keys}
-
-        # Keys can expire in the store from here on, so an interruption requires a relist.
-        revision, self.target.state.revision = self.target.state.revision, 0
         for key, lease in self.leased.items():
             if ttls[lease] <= 0:
                 self.target.add([delete(key)])
                 self.count -= 1
-        self.locks.restore({key for key, lease in self.leased.items() if ttls[lease] > 0})
-        # Short leases are granted last and attached first, so that they do not expire meanwhile.
-        live = sorted((item for item in ttls.items() if item[1] > 0), key=lambda item: -item[1])
+        live = [item for item in ttls.items() if item[1] > 0]
         for start in range(0, len(live), FLUSH_REQUESTS):
-            granted = self.grant(dict(live[start : start + FLUSH_REQUESTS]))
-            for lease, ours in reversed(granted.items()):
+            for lease, ours in self.grant(dict(live[start : start + FLUSH_REQUESTS])).items():
+                self.leases[lease] = Choice(ours, ttls[lease], exists=True)
+                renewed.append(self.leases[lease])
                 for key in keys[lease]:
                     self.target.add([put(key, lease=ours, ignore_value=True)])
             self.target.commit()
         self.target.commit()
-        self.check_result()
-        if self.target.state.gap:
-            self.target.close_gap()
-        rollback.note_source(self.target, self.listed)
-        self.target.state.revision, self.target.state.phase = revision, "finished"
+
+    def wanted_stamps(self) -> Iterator[stamps.Stamps]:
+        for key, expected in self.target.mod_revisions().items():
+            if theirs := self.listed.get(key):
+                revision = theirs.mod_revision if self.is_exact else expected
+                yield stamps.Stamps(key, theirs.create_revision, revision, theirs.version, expected)
+
+    def finish(self) -> None:
+        """Carry everything but the values, and end the mirror."""
+        # Keys can expire in the store from here on, so an interruption requires a relist.
+        revision, self.target.state.revision = self.target.state.revision, 0
         self.target.commit()
-        return len(live)
+        users.write(self.target, self.accounts)
+        renewed: list[Choice] = []
+        with kept_alive(Session(self.target.session.parameters), renewed):
+            self.carry_leases(renewed)
+            if self.is_exact:
+                compaction.compact(self.target)
+            stamps.apply(self.target, self.wanted_stamps())
+            self.check_result()
+            if self.target.state.gap:
+                self.target.close_gap()
+            rollback.note_source(self.target, self.listed)
+            self.target.state.revision, self.target.state.phase = revision, "finished"
+            self.target.commit()
 
     def settle(self) -> int:
         """Make sure that the copy is final and its revisions are higher; return the source's."""
@@ -171,14 +200,14 @@ class Cutover:
             revision = self.catch_up(feed, must_be_quiet=True)
             if not revisions.is_past(self.target, revision):
                 revisions.confirm_advance(self.target, self.follower.options)
-                revisions.advance(self.target, self.follower.options)
+                revisions.advance(self.target, revision, self.follower.options)
             for key in sorted(self.outdated):
                 self.target.add([put(key, ignore_value=True)])
             self.target.commit()
             revision = self.catch_up(feed, must_be_quiet=True)
         if not revisions.is_past(self.target, revision):
             message = f"could not advance the store beyond revision {revision}"
-            raise CommandError(message, "New revisions start at the clock in microseconds.")
+            raise CommandError(message, "Repeat the command.")
         return revision
 
     def release(self) -> None:
@@ -189,8 +218,26 @@ class Cutover:
                 self.target.state.phase = "following"
                 self.target.commit()
 
-    def run(self) -> dict[str, int]:
+    def prepare(self) -> None:
+        """Whatever can refuse the cutover comes before it pauses the mirror."""
+        options, is_etcd = (
+            self.follower.options,
+            self.source.header(self.follower.prefix).cluster_id,
+        )
+        session = self.target.session
+        # Other roles may be unable to read the protocol version.
+        if session.is_superuser() or not replicated.has_objects(session):
+            replicated.require(session, "a cutover")
         self.follower.prepare()
+        self.is_exact = compaction.decide(self.target, options)
+        if is_etcd and not options.without_users:
+            if self.follower.prefix:
+                users.warn_of_left_out(self.source)
+            else:
+                self.accounts = users.read(self.source, self.target)
+
+    def run(self) -> dict[str, int]:
+        self.prepare()
         self.follower.claim("cutover")
         try:
             try:
@@ -198,12 +245,15 @@ class Cutover:
             except Compacted as error:
                 self.follower.require_relist(error)
                 revision = self.settle()
-            leases = self.finish()
+            self.finish()
         finally:
             self.release()
         return {
             "keys": self.count,
-            "leases": leases,
+            "leases": len(self.leases),
+            "users": len(self.accounts.users),
+            "roles": len(self.accounts.roles),
+            "keeps_mod_revisions": self.is_exact,
             "source_revision": revision,
             "revision": self.target.revision,
         }

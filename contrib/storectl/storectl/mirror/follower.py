@@ -15,7 +15,7 @@ from storectl.database import connect, describe, is_unavailable
 from storectl.errors import CommandError, Exit
 from storectl.etcd.client import Compacted, Etcd, shown
 from storectl.etcd.messages import Message, delete, put
-from storectl.keys import prefix_end
+from storectl.keys import MIRROR_RECORDS, prefix_end
 from storectl.mirror import comparison, revisions
 from storectl.mirror.feed import Feed
 from storectl.mirror.target import UNVERIFIED, Conflict, Target, size_of
@@ -55,6 +55,9 @@ class Follower:
         self.is_verified = False  # the copy was compared with the source since the watch began
 
     def rename(self, key: bytes) -> bytes:
+        if not self.prefix and key.startswith(MIRROR_RECORDS):
+            hint = 'Run "storectl mirror --remove" on the source, or choose a --prefix.'
+            raise CommandError(f"the source has the record of a mirror: {shown(key)}", hint)
         return self.target.prefix + key[len(self.prefix) :]
 
     def connect_source(self) -> Etcd:

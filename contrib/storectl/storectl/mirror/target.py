@@ -18,15 +18,18 @@ from typing import NamedTuple
 from storectl.database import Session
 from storectl.errors import CommandError
 from storectl.etcd.calls import EtcdCalls, await_deletion, decode
-from storectl.etcd.client import MIRROR_RECORDS, shown
+from storectl.etcd.client import shown
 from storectl.etcd.messages import COMPARE_VALUE, Message, delete, pb, put
-from storectl.keys import prefix_end
+from storectl.keys import MIRROR_RECORDS, NO_END, prefix_end
 
 BATCH_OPS = 120
 FLUSH_BYTES = 2_000_000
 FLUSH_REQUESTS = 100
 OP_FRAMING = 5  # bytes around an operation in a request
 UNVERIFIED = "unverified"  # a gap that leaves no record, unless it gets another reason
+# A mirror of all keys has the records within its range.
+COPY = """FROM store.keys WHERE key >= %(start)s AND (key < %(end)s OR %(end)s IS NULL)
+    AND position(%(records)s IN key) <> 1"""
 
 
 class Conflict(CommandError):
@@ -53,6 +56,8 @@ class Stored(NamedTuple):
     digest: bytes
     mod_revision: int
     lease: int
+    version: int = 1
+    create_revision: int = 0
 
 
 def size_of(ops: Iterable[Message]) -> int:
@@ -103,11 +108,23 @@ class Target(EtcdCalls):
         await_deletion(self.session, self.prefix)
         with self.session.connection.cursor() as cursor:
             cursor.execute(
-                "SELECT key, sha256(value), mod_revision, lease FROM store.keys"
-                " WHERE key >= %s AND key < %s",
-                (start or self.prefix, end or prefix_end(self.prefix)),
+                f"SELECT key, sha256(value), mod_revision, lease, version, create_revision {COPY}",
+                self.bounds(start, end),
             )
             return {bytes(key): Stored(bytes(digest), *rest) for key, digest, *rest in cursor}
+
+    def mod_revisions(self) -> dict[bytes, int]:
+        with self.session.connection.cursor() as cursor:
+            cursor.execute(f"SELECT key, mod_revision {COPY} ORDER BY key", self.bounds())
+            return {bytes(key): revision for key, revision in cursor}
+
+    def bounds(self, start: bytes = b"", end: bytes = b"") -> dict[str, object]:
+        end = end or prefix_end(self.prefix)
+        return {
+            "start": start or self.prefix,
+            "end": None if end == NO_END else end,
+            "records": MIRROR_RECORDS,
+        }
 
     def keys_between(self, start: bytes, end: bytes) -> list[bytes]:
         query = "SELECT key FROM store.keys WHERE key >= %s AND key < %s"
@@ -122,15 +139,23 @@ class Target(EtcdCalls):
 
     def check_unused(self) -> None:
         """A new mirror must overwrite nothing."""
-        prefix, hint = self.prefix, "Choose another --origin."
+        prefix = self.prefix
+        hint = "Choose another --origin." if prefix else "Migrate all keys into a new store."
         for key in self.keys_between(MIRROR_RECORDS, prefix_end(MIRROR_RECORDS)):
             other = key.removeprefix(MIRROR_RECORDS)
             if b"\0" in other:
                 continue  # a gap, perhaps of a removed mirror
             if other.startswith(prefix) or prefix.startswith(other):
                 raise CommandError(f"{shown(prefix)} overlaps the mirror of {shown(other)}", hint)
-        if self.call("KV/Range", key=prefix, range_end=prefix_end(prefix), limit=1).kvs:
-            raise CommandError(f"the store already has keys with the prefix {shown(prefix)}", hint)
+        for start, end in self.ranges():
+            if self.call("KV/Range", key=start, range_end=end, limit=1).kvs:
+                message = f"the store already has keys with the prefix {shown(prefix)}"
+                raise CommandError(message, hint)
+
+    def ranges(self) -> list[tuple[bytes, bytes]]:
+        if self.prefix:
+            return [(self.prefix, prefix_end(self.prefix))]
+        return [(b"\0", MIRROR_RECORDS), (prefix_end(MIRROR_RECORDS), NO_END)]
 
     def fits(self, count: int, size: int) -> bool:
         """Tell whether operations fit into one request, along with both checkpoints."""
@@ -240,6 +265,6 @@ class Target(EtcdCalls):
             gap = b"%s\0%d" % (self.key, self.state.gap_revision)
             ops = [delete(self.key), delete(self.key + b"\0:", self.key + b"\1")]
             ops.append(put(gap, value=self.encoded_state()))
-            ops.append(delete(self.prefix, prefix_end(self.prefix)))
+            ops += [delete(*each) for each in self.ranges()]
         self.enqueue(ops)
         self.flush()

@@ -50,10 +50,10 @@ def choose(session: Session, prefix: bytes, lease: int, ttl: int, used: set[int]
 
 def renew(calls: EtcdCalls, choices: list[Choice], done: threading.Event) -> None:
     """A failed renewal is not reported here: what matters is whether keys are missing later."""
-    due_at = dict.fromkeys(choices, 0.0)
+    due_at: dict[Choice, float] = {}
     while not done.is_set():
         now = time.monotonic()
-        due = [choice for choice in choices if due_at[choice] <= now]
+        due = [choice for choice in choices if due_at.get(choice, 0) <= now]
         with suppress(CommandError, psycopg2.Error):
             for start in range(0, len(due), BATCH_RENEWALS):
                 batch = due[start : start + BATCH_RENEWALS]
@@ -65,7 +65,7 @@ def renew(calls: EtcdCalls, choices: list[Choice], done: threading.Event) -> Non
 
 @contextmanager
 def kept_alive(session: Session, choices: list[Choice]) -> Iterator[None]:
-    """Renew leases in a session that is not otherwise used."""
+    """Renew leases in a session that is not otherwise used.  The list may grow meanwhile."""
     done = threading.Event()
     thread = threading.Thread(target=renew, args=(EtcdCalls(session), choices, done), daemon=True)
     thread.start()

@@ -11,7 +11,7 @@ import time
 from argparse import Namespace
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
@@ -20,12 +20,14 @@ from typing import NamedTuple
 from psycopg2.errors import ReadOnlySqlTransaction
 
 from storectl import integrity
+from storectl.backup import formats, records
+from storectl.backup.records import Key, Lease
 from storectl.backup.snapshot_file import SnapshotFile
-from storectl.backup.tenant import leases, records, sources
-from storectl.backup.tenant.records import Key, Lease
+from storectl.backup.tenant import leases, moving, sources
 from storectl.backup.tenant.sources import Scope
+from storectl.cluster import advancing
 from storectl.cluster_id import is_related
-from storectl.database import Session
+from storectl.database import Session, connect
 from storectl.errors import CommandError, Exit
 from storectl.etcd.calls import EtcdCalls, FailedPrecondition, await_deletion, call, decode
 from storectl.etcd.client import shown
@@ -85,7 +87,7 @@ def read_live(session: Session, scope: Scope) -> dict[bytes, State]:
 
 def make_plan(session: Session, file: SnapshotFile, scope: Scope) -> Plan:
     wanted, ttls = {}, {}
-    for record in records.read(file, scope.prefix):
+    for record in formats.read(file, scope.prefix):
         if isinstance(record, Lease):
             ttls[record.id] = record.ttl
         else:
@@ -192,7 +194,7 @@ def operations(plan: Plan, file: SnapshotFile, prefix: bytes) -> Iterator[Messag
     """What frees space comes first, so that a quota refuses nothing that fits in the end."""
     yield from (delete(key) for key, action in plan.actions() if action == "delete")
     for grows in (False, True):
-        for record in records.read(file, prefix):
+        for record in formats.read(file, prefix):
             if (
                 isinstance(record, Key)
                 and record.key in plan.wanted
@@ -254,17 +256,22 @@ def spool_past(session: Session, options: Namespace, path: Path) -> Scope:
         session.rows("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
         scope, revision = sources.find_past(session, options.prefix, options.at)
         keys = sources.past(session, scope, revision)
-        stream.writelines(records.write(options.prefix, revision, None, keys))
+        stream.writelines(records.write(options.prefix, revision, keys))
     if scope.origin is not None:
         others = ", ".join(["keys that hold no object", *scope.lacking])
         warn(f"only retained objects are known of that time; these stay as they are: {others}")
     return scope
 
 
+def is_foreign(session: Session, file: SnapshotFile) -> bool:
+    own = sources.cluster_id_of(session)
+    return file.is_of_etcd or bool(file.cluster_id and own and not is_related(file.cluster_id, own))
+
+
 def describe_source(session: Session, file: SnapshotFile) -> None:
     progress(f"the snapshot was saved at {file.summary()['saved_at']}")
-    own = sources.cluster_id_of(session)
-    if file.cluster_id and own and not is_related(file.cluster_id, own):
+    if file.cluster_id and is_foreign(session, file):
+        own = sources.cluster_id_of(session)
         warn(f"the snapshot is of cluster {file.cluster_id}, but this is cluster {own}")
 
 
@@ -293,7 +300,8 @@ def prepare(
     prefix: bytes = options.prefix
     with integrity.checked(session, integrity.PAST_STATES if options.at else integrity.STATE):
         scope = Scope(prefix) if options.file else spool_past(session, options, path)
-        file = SnapshotFile.verify(path)
+        file = formats.verify(path)
+        formats.check_limits(file, prefix)
         if not prefix.startswith(file.prefix or b""):
             raise CommandError(f"{path} has only the prefix {shown(file.prefix or b'')}")
         if options.file:
@@ -301,9 +309,19 @@ def prepare(
         return session, file, scope, make_plan(session, file, scope)
 
 
+def finish_advance(options: Namespace) -> None:
+    """An interrupted one has left members out of the cluster, so it precedes all other work."""
+    session = connect(options)
+    with closing(session.connection):
+        if session.is_superuser() and (revision := advancing.interrupted(session)) is not None:
+            advancing.advance(session, revision, options)
+
+
 def run(options: Namespace) -> Exit:
     prefix: bytes = options.prefix
     with ExitStack() as cleanup:
+        if options.file and not options.dry_run:
+            finish_advance(options)
         path = options.file
         if path is None:
             descriptor, name = tempfile.mkstemp(prefix="storectl-", suffix=".snapshot")
@@ -317,12 +335,18 @@ def run(options: Namespace) -> Exit:
         result = {action: counts[action] for action in ACTIONS} | {"revision": file.revision}
         check_quotas(session, plan, prefix)
         check_mirrors(session, [key for key, action in plan.actions() if action != "keep"])
+        goal = moving.revision_to_pass(session, file, options)
+        if goal:
+            progress(f"the revisions will advance to {goal}, past those of the snapshot")
         if options.dry_run:
             report(options, result, describe(plan, prefix))
             return Exit.OK
-        if counts.keys() - {"keep"}:
+        if goal or counts.keys() - {"keep"}:
             progress(f"plan:\n{describe(plan, prefix)}")
-            confirm(options, "The tenant's API servers should be stopped meanwhile.")
+            text = "The tenant's API servers should be stopped meanwhile."
+            confirm(options, f"{text} {advancing.CONSEQUENCE}" if goal else text)
+            if goal:
+                advancing.advance(session, goal, options)
             on_success = ExitStack()
             if options.file is None and scope.origin is None:
                 # The time may have left the default history when the command is repeated.
@@ -333,5 +357,7 @@ def run(options: Namespace) -> Exit:
                     write(session, plan, file, prefix)
                 check_result(session, plan, scope)
             on_success.close()
+        if is_foreign(session, file):
+            moving.keep_versions(session, file, prefix)
     report(options, result, conclusion(plan, scope, file.revision))
     return Exit.OK

@@ -5,8 +5,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from storectl import integrity
-from storectl.backup.tenant import records
-from storectl.backup.tenant.records import Key, Lease
+from storectl.backup import records
+from storectl.backup.records import Key, Lease
 from storectl.database import Session
 from storectl.errors import CommandError, Exit
 from storectl.etcd.calls import call
@@ -93,8 +93,8 @@ def save(session: Session, prefix: bytes) -> Iterator[bytes]:
     """Yield a snapshot file of the prefix, at one revision.  Damage fails it after the end."""
     with integrity.checked(session, integrity.STATE):
         revision = check_readable(session, prefix)
-        cluster_id = cluster_id_of(session)
-        yield from records.write(prefix, revision, cluster_id, current(session, prefix, revision))
+        origin = records.origin(cluster_id_of(session))
+        yield from records.write(prefix, revision, current(session, prefix, revision), origin)
 
 
 def origin_of(session: Session, prefix: bytes) -> str:

@@ -59,7 +59,7 @@ REQUEST_OFFSET = HEADER.size + 12
 TRANSACTION, COMPACT, KEYS = 6, 7, 9
 # KeyMethod in src/storage/key_request.h.  Compaction, expiry and alarms add no data.
 KEY_WRITES = {1: "etcd put", 2: "etcd delete", 3: "etcd transaction", 22: "etcd delete"}
-WITHOUT_HISTORY = {5: LEASE, 6: LEASE, 10: AUTH, 23: ACCESS}
+WITHOUT_HISTORY = {5: LEASE, 6: LEASE, 10: AUTH, 23: ACCESS, 24: "versions of migrated keys"}
 RECORD, QUOTA_SECTION = 21, b"\n\x0aauth.quota"
 
 

@@ -1,0 +1,1 @@
+"""etcd's snapshot files, which are bbolt databases."""
