@@ -28,7 +28,10 @@ def fill(directory: str, count: str, port: str, peer_port: str) -> None:
             subprocess.run([*etcdctl, "endpoint", "health"], check=True, capture_output=True)
             client, numbers = Etcd(url), [*range(int(count)), *range(0, int(count), 10)]
             for start in range(0, len(numbers), 100):
-                pods = {n: POD % (n, random.randbytes(1150).hex() * 2) for n in numbers[start : start + 100]}
+                pods = {
+                    n: POD % (n, random.randbytes(1150).hex() * 2)
+                    for n in numbers[start : start + 100]
+                }
                 ops = [put(b"/registry/pods/n/%d" % n, value=pods[n].encode()) for n in pods]
                 client.call("KV/Txn", success=ops)
             save = [*etcdctl, "snapshot", "save", f"{directory}/source.db"]
@@ -42,7 +45,9 @@ def measure(name: str, *arguments: str) -> None:
     """The peak of resident memory includes shared libraries, so it bounds the private memory."""
     os.sync()
     start = time.monotonic()
-    process = subprocess.Popen(["storectl", *arguments], stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+    process = subprocess.Popen(
+        ["storectl", *arguments], stdout=subprocess.PIPE, stderr=subprocess.STDOUT
+    )
     assert process.stdout is not None
     output = process.stdout.read()
     _, status, usage = os.wait4(process.pid, 0)

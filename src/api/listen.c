@@ -24,7 +24,7 @@
 #include "storage/checked_scan.h"
 #include "storage/event_history.h"
 #include "storage/history_jump.h"
-#include "storage/key_store.h"
+#include "storage/key_objects.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/memutils.h"

@@ -18,7 +18,7 @@
 #include "miscadmin.h"
 #include "resource/kubernetes_object.h"
 #include "resource/resource.h"
-#include "storage/key_store.h"
+#include "storage/key_objects.h"
 #include "storage/row_policy.h"
 #include "storage/table_writer.h"
 #include "utils/acl.h"

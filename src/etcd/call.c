@@ -185,7 +185,7 @@ call_cors_fields(const Call *call, HeaderField *fields)
 	fields[0] = (HeaderField) {"access-control-allow-origin", call->origin};
 	fields[1] = (HeaderField) {"vary", "Origin"};
 	fields[2] = (HeaderField) {"access-control-allow-methods", "GET, POST, OPTIONS"};
-	fields[3] = (HeaderField) {"access-control-allow-headers", "accept, authorization, content-type"};
+	fields[3] = (HeaderField) {"access-control-allow-headers", "authorization, content-type"};
 	return call->is_options ? MAX_CORS_FIELDS : 2;
 }
 
@@ -245,7 +245,8 @@ call_begin(Call *call)
 		call->content_type = "application/json";
 		if (call->method == NULL)
 			call_end(call, ETCD_NOT_FOUND, "Not Found");
-		else if (call->is_get && !(call->is_websocket && call->method->streaming != STREAMS_NOTHING))
+		else if (call->is_get &&
+				 !(call->is_websocket && call->method->streaming != STREAMS_NOTHING))
 			call_end(call, ETCD_UNIMPLEMENTED, "Method Not Allowed");
 		else if (call->is_from_page && call->origin == NULL)
 			call_end(call, ETCD_PERMISSION_DENIED,

@@ -3,9 +3,10 @@
  * origin.c
  *	  The web pages whose requests are served.
  *
- * Any site could have a browser behind the firewall call the gateway, also over a WebSocket, to which
- * browsers apply no same-origin policy.  So a request with an Origin header is refused unless that
- * is listed.  The endpoint's own name is no exception, because a site can rebind its name to it.
+ * Any site could have a browser behind the firewall call the gateway, also over a WebSocket, to
+ * which browsers apply no same-origin policy.  So a request with an Origin header is refused
+ * unless that is listed.  The endpoint's own name is no exception, because a site can rebind its
+ * name to it.
  *
  * Copyright (c) 2026, store contributors
  *

@@ -3,9 +3,10 @@
  * websocket.c
  *	  A streaming call of the JSON gateway over a WebSocket.
  *
- * wslay does the framing (RFC 6455).  Its event layer checks what arrives, and answers pings and the
- * closing handshake.  Responses go through its frame layer instead, because the event layer would
- * either copy a whole message or cut it into fragments, and simple clients expect one frame each.
+ * wslay does the framing (RFC 6455).  Its event layer checks what arrives, and answers pings and
+ * the closing handshake.  Responses go through its frame layer instead, because the event layer
+ * would either copy a whole message or cut it into fragments, and simple clients expect one frame
+ * each.
  *
  * Copyright (c) 2026, store contributors
  *

@@ -3,9 +3,9 @@
  * password.c
  *	  The passwords of etcd users.
  *
- * A verifier is PostgreSQL's SCRAM-SHA-256, or etcd's bcrypt.  The latter takes ten times as long to
- * check, so new passwords get it only if the user "root" has one.  That is so after a migration,
- * whose users can then return to etcd whatever passwords they have set.
+ * A verifier is PostgreSQL's SCRAM-SHA-256, or etcd's bcrypt.  The latter takes ten times as long
+ * to check, so new passwords get it only if the user "root" has one.  That is so after a
+ * migration, whose users can then return to etcd whatever passwords they have set.
  *
  * Copyright (c) 2026, store contributors
  *
@@ -50,7 +50,7 @@ bcrypt_cost(Bytes verifier)
 		strspn(text + 4, "0123456789") != 2 || text[6] != '$' ||
 		strspn(text + BCRYPT_HEAD, BCRYPT_ALPHABET) != BCRYPT_LENGTH - BCRYPT_HEAD)
 		return 0;
-	cost = atoi(text + 4);
+	cost = 10 * (text[4] - '0') + (text[5] - '0');
 	return cost >= MIN_COST && cost <= MAX_COST ? cost : 0;
 }
 

@@ -175,21 +175,6 @@ extern KeyValue key_store_peek(KeyStore *store, Bytes key);
 /* Remove both limits for the rest of an entry that was found to be within them. */
 extern void key_store_lift_limits(KeyStore *store);
 
-/*
- * Let all processes know if no key is an object of an API server; the apply worker, at
- * its start.  key_identity_describe() takes it back.
- */
-extern void key_store_look_for_objects(void);
-
-/* Tell whether the keys have, or had lately, an object of an API server.  Costs little. */
-extern bool key_store_has_objects(void);
-
-/*
- * Find the origin of the API server's object with this key, whatever its version, past all
- * policies; palloc'd, NULL if there is none.
- */
-extern char *key_store_find_object(const ResourceKey *key);
-
 /* Read the revision and uid, or zeros, of the object in a key; false if the key holds none. */
 extern bool key_store_object_stamps(KeyStore *store, Bytes key, int64 *revision, pg_uuid_t *uid);
 

@@ -41,7 +41,7 @@
 #include "storage/history_jump.h"
 #include "storage/key_identity.h"
 #include "storage/key_quota.h"
-#include "storage/key_store.h"
+#include "storage/key_objects.h"
 #include "storage/large_deletion.h"
 #include "storage/log_store.h"
 #include "storage/state_machine.h"

@@ -22,7 +22,7 @@
 #include "common/compat.h"
 #include "ipc/end_session.h"
 #include "miscadmin.h"
-#include "storage/key_store.h"
+#include "storage/key_objects.h"
 #include "storage/row_policy.h"
 #include "utils/acl.h"
 #include "utils/inval.h"

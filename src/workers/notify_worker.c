@@ -48,7 +48,7 @@
 #include "lib/stringinfo.h"
 #include "storage/checked_scan.h"
 #include "workers/listen_rights.h"
-#include "storage/key_store.h"
+#include "storage/key_objects.h"
 #include "storage/history_jump.h"
 #include "storage/state_machine.h"
 #include "miscadmin.h"

@@ -22,7 +22,8 @@ sub compare
 {
 	my (@arguments) = @_;
 
-	return IPC::Run::run([ 'build/etcd_compare', '--seed', $seed, map { s{^http://}{}xr } @arguments ],
+	s{^http://}{}x for @arguments;
+	return IPC::Run::run([ 'build/etcd_compare', '--seed', $seed, @arguments ],
 		'<', \undef, '>&', sub { note($_[0]); });
 }
 

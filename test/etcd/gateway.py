@@ -27,7 +27,8 @@ def b64(text):
 
 def request(path, body=None, headers=None, method=None):
     connection = HTTPConnection(ENDPOINT.hostname, ENDPOINT.port, timeout=TIMEOUT)
-    connection.request(method or ("GET" if body is None else "POST"), path, body, headers or {})
+    headers = {"Connection": "close"} | (headers or {})
+    connection.request(method or ("GET" if body is None else "POST"), path, body, headers)
     return connection.getresponse()
 
 

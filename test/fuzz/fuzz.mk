@@ -68,7 +68,7 @@ $(FUZZ_BUILD)/fuzz_initial_cluster: $(FUZZ_BUILD)/common/initial_cluster.o
 $(FUZZ_BUILD)/fuzz_channel: $(FUZZ_BUILD)/resource/channel.o
 
 $(FUZZ_BUILD)/fuzz_auth: $(addprefix $(FUZZ_BUILD)/, \
-	storage/auth_store.o storage/token_store.o protocol/etcd_response.o)
+	list_server.o storage/auth_store.o storage/token_store.o protocol/etcd_response.o)
 
 $(FUZZ_BUILD)/fuzz_token.o: src/etcd_api/token.c
 
@@ -76,7 +76,8 @@ $(FUZZ_BUILD)/fuzz_backup: $(FUZZ_BUILD)/storage/backup_file.o
 $(FUZZ_BUILD)/storage/backup_file.o: FUZZ_CFLAGS += \
 	-Derrstart_cold=refuse_file -Dpalloc=allocate_or_refuse
 
-$(FUZZ_BUILD)/fuzz_migration: $(addprefix $(FUZZ_BUILD)/,storage/key_stamps.o etcd_api/password.o)
+$(FUZZ_BUILD)/fuzz_migration: $(addprefix $(FUZZ_BUILD)/, \
+	list_server.o storage/key_stamps.o etcd_api/password.o)
 
 # These parsers share their files with code that needs a server.  Reaching that code crashes.
 $(addprefix $(FUZZ_BUILD)/fuzz_,token backup migration): FUZZ_LDFLAGS += \

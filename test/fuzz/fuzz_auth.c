@@ -37,35 +37,6 @@ pg_verify_mbstr(int encoding, const char *mbstr, int len, bool noError)
 	return pg_encoding_verifymbstr(encoding, mbstr, len) == len;
 }
 
-List *
-list_insert_nth(List *list, int pos, void *datum)
-{
-	REQUIRE(pos >= 0 && pos <= list_length(list));
-	if (list == NIL)
-		list = palloc0(sizeof(List));
-	list->type = T_List;
-	list->elements = repalloc(list->elements, (list->length + 1) * sizeof(ListCell));
-	for (int i = list->length++; i > pos; i--)
-		list->elements[i] = list->elements[i - 1];
-	lfirst(&list->elements[pos]) = datum;
-	return list;
-}
-
-List *
-lappend(List *list, void *datum)
-{
-	return list_insert_nth(list, list_length(list), datum);
-}
-
-List *
-list_delete_nth_cell(List *list, int n)
-{
-	REQUIRE(n >= 0 && n < list_length(list));
-	for (list->length--; n < list->length; n++)
-		list->elements[n] = list->elements[n + 1];
-	return list->length > 0 ? list : NIL;
-}
-
 static int
 find_record(const char *section, Bytes name)
 {

@@ -7,11 +7,12 @@
  *
  *-------------------------------------------------------------------------
  */
-#include "postgres.h"
+#include "fuzz.h"
 
 #include "etcd_api/password.h"
-#include "fuzz.h"
 #include "storage/key_stamps.h"
+
+MemoryContext CurrentMemoryContext;
 
 void
 fuzz_one(const char *data, size_t length)
@@ -20,7 +21,7 @@ fuzz_one(const char *data, size_t length)
 	List	   *stamps;
 	ListCell   *lc;
 
-	REQUIRE(hash == NULL || (strlen(hash) == 60 && hash[0] == '$' && atoi(hash + 4) <= 14));
+	REQUIRE(hash == NULL || (strlen(hash) == 60 && hash[0] == '$' && strncmp(hash + 4, "15", 2) < 0));
 	if (key_stamps_decode((Bytes) {data, length}, &stamps) != NULL)
 		return;
 	foreach(lc, stamps)

@@ -12,6 +12,7 @@
  */
 #include "finding.h"
 
+#include <openssl/evp.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -19,6 +20,15 @@
 #include "etcd/websocket.h"
 
 static Buffer echo;
+
+/* What OpenSSL allocates at its first use must outlive an input. */
+__attribute__((constructor)) static void
+prepare_openssl(void)
+{
+	unsigned char hash[EVP_MAX_MD_SIZE];
+
+	(void) EVP_Digest("", 0, hash, NULL, EVP_sha1(), NULL);
+}
 
 void
 call_receive(Call *call, const void *data, size_t length)

@@ -67,7 +67,9 @@ class Gateway:
 
 def write_keys(client, rng, leases, count):
     def key():
-        return rng.choice([b"a/", b"b/", b"\0", b"\xff", b"store/", b"t"]) + b"%d" % rng.randrange(60)
+        return rng.choice([b"a/", b"b/", b"\0", b"\xff", b"store/", b"t"]) + b"%d" % rng.randrange(
+            60
+        )
 
     def put(name):
         value = rng.randbytes(rng.choice([0, 1, 100, 5000, 5000, 70_000 * (rng.random() < 0.2)]))

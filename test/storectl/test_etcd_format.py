@@ -43,7 +43,9 @@ class Files(unittest.TestCase):
     def keys(self, count, size):
         rng = self.rng
         keys = [
-            Key(b"%05d" % n, rng.randbytes(rng.randrange(size)), 1, rng.randint(1, 99), n + 1, n % 2)
+            Key(
+                b"%05d" % n, rng.randbytes(rng.randrange(size)), 1, rng.randint(1, 99), n + 1, n % 2
+            )
             for n in range(count)
         ]
         return [*keys, Lease(1, 60)]
@@ -99,10 +101,17 @@ class Files(unittest.TestCase):
                 path.write_bytes(data)
                 self.assertRaises(CommandError, formats.verify, path)
 
+    def test_changed_value_is_refused(self):
+        path = self.convert([Key(b"a", b"a value", 1, 1, 1)]).path
+        path.write_bytes(path.read_bytes().replace(b"a value", b"another"))
+        self.assertRaisesRegex(CommandError, "checksum", formats.verify, path)
+
     def test_damage_gives_a_valid_snapshot_or_an_error(self):
         """A member's file has no checksum, so the damage reaches the parsers."""
         rng, path, refused = self.rng, self.directory / "damaged", 0
-        content = self.convert(self.keys(400, 200)).path.read_bytes()[: -hashlib.sha256().digest_size]
+        content = self.convert(self.keys(400, 200)).path.read_bytes()[
+            : -hashlib.sha256().digest_size
+        ]
         for _ in range(ROUNDS):
             damaged = bytearray(content)
             for _ in range(rng.choice([1, 1, 3])):

@@ -298,6 +298,7 @@ class TenantRestore(unittest.TestCase):
         self.write, self.readable = Mock(), Mock()
         self.find_past = Mock(return_value=(sources.Scope(b"/blue/"), 9))
         steps = dict.fromkeys(("check_quotas", "check_result", "progress", "report"), Mock())
+        steps |= {"finish_advance": Mock(), "moving": Mock(revision_to_pass=lambda *_: None)}
         steps |= {"Session": MagicMock(), "warn": Mock(), "write": self.write}
         self.enterContext(patch.multiple(restoring, **steps))
         self.enterContext(members(MagicMock()))
@@ -307,6 +308,7 @@ class TenantRestore(unittest.TestCase):
 
     def restore(self, **options):
         defaults = {"prefix": b"/blue/", "file": None, "at": None, "yes": True}
+        defaults |= {"after_revision": None, "allow_lower_revisions": False}
         snapshot.restore(Namespace(**defaults | {"on_server": False, "dry_run": False} | options))
 
     def saved(self):

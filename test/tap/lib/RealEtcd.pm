@@ -26,7 +26,8 @@ sub is_installed { return scalar grep { -x "$_/etcdutl" } split /:/x, $ENV{PATH}
 sub new
 {
 	my ($class) = @_;
-	my ($url, $peer) = map { 'http://127.0.0.1:' . PostgreSQL::Test::Cluster::get_free_port() } 1, 2;
+	my ($url, $peer) =
+	  map { 'http://127.0.0.1:' . PostgreSQL::Test::Cluster::get_free_port() } 1, 2;
 	my $data = PostgreSQL::Test::Utils::tempdir() . '/etcd';
 	my @member = ("--data-dir=$data", "--initial-advertise-peer-urls=$peer",
 		"--initial-cluster=default=$peer");

@@ -19,7 +19,8 @@ succeeds([ 'certs', '-d', "$top/certs", qw(--client kube) ], 'a certificate');
 succeeds([qw(grant kube write-keys --create)], 'and its role');
 capture('cp', '-r', "$top/certs/a", "$top/files");
 symlink "$top/certs/kube/client.$_", "$top/files/kube.$_" for qw(crt key);
-my $kubernetes = Kubernetes->new(undef, files => "$top/files", as => 'kube', urls => [ $etcd->url ]);
+my $kubernetes =
+  Kubernetes->new(undef, files => "$top/files", as => 'kube', urls => [ $etcd->url ]);
 
 sub objects
 {

@@ -21,8 +21,8 @@ $source->safe_psql('postgres', 'SELECT store_internal.advance_revisions(5000)');
 MirrorSuite::await_health($url);
 RealEtcd::run('etcdctl', "--endpoints=$url", 'put', "/blue/$_", 1) for qw(b a b b);
 my $seen = $source->safe_psql('postgres', 'SELECT max(mod_revision) FROM store.keys');
-succeeds([ qw(snapshot save), "$top/blue", '--prefix=/blue/', '--dsn', $source->connstr('postgres') ],
-	'save');
+my $dsn = '--dsn=' . $source->connstr('postgres');
+succeeds([ qw(snapshot save), "$top/blue", '--prefix=/blue/', $dsn ], 'save');
 
 local $ENV{STORECTL_CERTS} = $admin;
 succeeds([qw(tenant add blue)], 'the tenant');
@@ -41,7 +41,8 @@ is(sql(b => "SELECT FROM store.barrier(); $STAMPS"), $source->safe_psql('postgre
 	'the keys have their versions');
 my $revision = etcd($blue, c => 'kv/range', key => key('/blue/a'))->{kvs}[0]{mod_revision};
 ok($revision > $seen && $revision < 2_000_000_000, 'and higher revisions');
-my $watch = encode_json({ create_request => { key => key('/blue/a'), start_revision => $seen + 1 } });
+my $watch =
+  encode_json({ create_request => { key => key('/blue/a'), start_revision => $seen + 1 } });
 like((capture(curl($blue, c => '/v3/watch', '--data', $watch, '--max-time', 2)))[1],
 	qr/compact_revision/x, 'a resumed watch is told to list again');
 my $id = sql(a => 'SELECT cluster_id FROM store.status');

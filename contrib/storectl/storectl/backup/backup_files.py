@@ -81,9 +81,13 @@ def kept(reason: str) -> CommandError:
     return CommandError(f"{reason}, and was kept", "Choose another name, or move that file away.")
 
 
+def is_free(path: Path) -> bool:
+    return not path.exists() or (path.is_file() and path.stat().st_size == 0)
+
+
 def existing(path: Path) -> SnapshotFile | None:
     """Describe the file that is to be replaced, and refuse anything but a snapshot."""
-    if not path.exists() or (path.is_file() and path.stat().st_size == 0):
+    if is_free(path):
         return None
     try:
         return SnapshotFile.peek(path)
@@ -124,7 +128,7 @@ def publish(new: SnapshotFile, path: Path) -> None:
 
 def refuse_existing(path: Path) -> None:
     """A file of etcd's format does not name its cluster, and may be the last backup of an etcd."""
-    if path.exists() and not (path.is_file() and path.stat().st_size == 0):
+    if not is_free(path):
         raise kept(f"{path} exists")
 
 
