@@ -10,7 +10,7 @@ use Test::More;
 my ($node, $url) = start_store('store',
 	q{store.etcd_allowed_origins = 'https://console.example/, http://localhost:3000'});
 local $ENV{ENDPOINT} = $url;
-run_python('etcd/gateway.py');
+run_python('etcd/gateway.py', qw(AroundTheRevision Clients Store));
 
 # Without the history, no event can show that the first revision has none.
 $node->safe_psql('postgres', q{COPY (SELECT string_agg(encode(s, 'hex'), '')
