@@ -261,7 +261,7 @@ provide_test_tools()
 	local -a writable=("$STORE_CACHE"/{borrowed,ccache,go,ports,releases,workshops})
 
 	ensure_packages ca-certificates ccache git locales openssl python3-cryptography \
-		python3-urllib3 python3-venv systemd
+		python3-socks python3-urllib3 python3-venv systemd
 	(umask 022 && mkdir -p "${writable[@]}")
 	[ "$(id -u)" -ne 0 ] || chown "$UNPRIVILEGED:" "${writable[@]}"
 	provide_go >/dev/null || status=1

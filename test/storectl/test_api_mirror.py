@@ -33,6 +33,7 @@ ANNOTATIONS = (
     "kubectl.kubernetes.io/last-applied-configuration",
     "kapp.k14s.io/original",
     "openshift.io/token-secret.value",
+    "unknown.example/copy",
 )
 NUMBERS = itertools.count()
 
@@ -482,6 +483,20 @@ class Guards(MirrorCase):
         self.follows()
         self.assertNotIn("aHVudGVy", str(self.copy("Secret")))
         self.assertNotEqual(self.copy("Secret")["s"]["data"], second["data"])  # no plain hash
+
+    def test_annotations_that_an_earlier_release_stored_are_redacted(self):
+        annotations = {"unknown.example/copy": "hunter2", "meta.helm.sh/release-name": "shop"}
+        self.server.write("secrets", "s", {"data": {"a": "Yg=="}}, annotations=annotations)
+        with patch("storectl.mirror.api_objects.redact_annotations", dict):
+            self.start()
+            self.follows()
+            before = self.copy("Secret")["s"]
+            self.assertEqual(before["metadata"]["annotations"], annotations)
+        self.server.refusals = {"/secrets": 403}
+        self.start()
+        self.until(lambda: "hunter" not in str(self.copy("Secret")))
+        before["metadata"]["annotations"]["unknown.example/copy"] = "(redacted)"
+        self.assertEqual(self.copy("Secret")["s"], before)
 
 
 if __name__ == "__main__":

@@ -6,7 +6,7 @@ import unittest
 from decimal import Decimal
 
 from storectl.history import diff
-from storectl.history.secrecy import LAST_APPLIED
+from storectl.secrecy import LAST_APPLIED, conceal_text
 
 
 def lines(before, after):
@@ -122,6 +122,41 @@ class Secrecy(unittest.TestCase):
 
     def test_an_item_of_a_list_has_no_kind(self):
         self.assertNotIn("hunter", "".join(lines({"data": {"a": "hunter2"}}, secret("x"))))
+
+    def test_only_annotations_that_are_known_to_be_safe_are_shown(self):
+        names = "meta.helm.sh/release-name", "meta.helm.sh/release-name2", "x/helm.sh/hook"
+        old, new = (secret("x", metadata={"annotations": dict.fromkeys(names, v)}) for v in "ab")
+        self.assertEqual([line.endswith("(hidden)") for line in lines(old, new)], [0, 1, 1])
+
+    def test_no_field_at_any_depth_has_a_value(self):
+        def fields(value, path):
+            yield path, value
+            if isinstance(value, dict | list):
+                for name, item in value.items() if isinstance(value, dict) else enumerate(value):
+                    yield from fields(item, [*path, str(name)])
+
+        own = secret("hunter2", stringData={"a": "hunter3"})
+        own["metadata"]["annotations"]["unknown.example/copy"] = "hunter4"
+        copy = {"annotations": {"objectset.rio.cattle.io/applied": "hunter5"}}
+        for state in own, {"spec": {"manifests": [own]}, "metadata": copy}, {"object": own}:
+            for path, value in fields(state, []):
+                shown = conceal_text(json.dumps(value), path, "***", is_secret=state is own)
+                self.assertNotIn("hunter", shown, path)
+
+    def test_other_fields_are_shown_with_their_digits(self):
+        for path, is_secret in (
+            ("data/password", False),
+            ("spec/data", False),
+            ("spec/template/metadata/annotations/checksum", False),
+            ("metadata/labels/data", False),
+            ("metadata/labels/app", True),
+        ):
+            self.assertEqual(conceal_text("1.0", path.split("/"), "", is_secret=is_secret), "1.0")
+        text = f'{{"n": [1.10, 1e400, "\\"\\\\u00001"], "{LAST_APPLIED}": "hunter2"}}'
+        shown = conceal_text(text, [], "", is_secret=False)
+        self.assertEqual(
+            "".join(shown.split()), "".join(text.split()).replace("hunter2", "(hidden)")
+        )
 
 
 if __name__ == "__main__":

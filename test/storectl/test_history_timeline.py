@@ -14,7 +14,7 @@ from storectl.errors import CommandError
 from storectl.history import entries, page, report, text, writes
 from storectl.history.coverage import Gap
 from storectl.history.query import Query, Selection
-from storectl.history.secrecy import LAST_APPLIED
+from storectl.secrecy import LAST_APPLIED
 from storectl.history.writes import Identity, Write
 
 START = datetime(2026, 3, 2, tzinfo=UTC)

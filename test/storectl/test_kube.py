@@ -5,11 +5,11 @@ import json
 import os
 import random
 import ssl
-import subprocess
 import sys
 import tempfile
 import unittest
 from argparse import Namespace
+from contextlib import chdir
 from datetime import datetime
 from pathlib import Path
 from unittest.mock import Mock, patch
@@ -131,8 +131,10 @@ class IdentityProvider(Handler):
 class Credentials(unittest.TestCase):
     def setUp(self):
         self.directory = Path(self.enterContext(tempfile.TemporaryDirectory()))
-        self.server = FakeApiServer()
-        self.addCleanup(self.server.shutdown)
+        self.enterContext(chdir(self.directory))
+        for name in "own", "other":
+            issuing.issue(issuing.Request(self.directory / name, [Member.parse("a=127.0.0.1")]))
+        self.serve_tls()
         self.rotate(TOKEN)
 
     def rotate(self, token):
@@ -140,10 +142,11 @@ class Credentials(unittest.TestCase):
         (self.directory / "token").write_text(f"{token}\n")
 
     def config(self, user):
+        cluster = {"server": self.server.url, "certificate-authority": "own/ca.crt"}
         return {
             "current-context": "c",
             "contexts": [{"name": "c", "context": {"cluster": "c", "user": "u"}}],
-            "clusters": [{"name": "c", "cluster": {"server": self.server.url}}],
+            "clusters": [{"name": "c", "cluster": cluster}],
             "users": [{"name": "u", "user": user}],
         }
 
@@ -187,8 +190,6 @@ class Credentials(unittest.TestCase):
         self.assertRaisesRegex(ApiError, "307", client.get, "/moved")
 
     def serve_tls(self, verify_mode=ssl.CERT_NONE):
-        for name in "own", "other":
-            issuing.issue(issuing.Request(self.directory / name, [Member.parse("a=127.0.0.1")]))
         tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         tls.load_cert_chain(*(self.directory / f"own/a/server.{end}" for end in ("crt", "key")))
         tls.load_verify_locations(self.directory / "own/ca.crt")
@@ -196,17 +197,10 @@ class Credentials(unittest.TestCase):
         self.server = FakeApiServer(tls)
         self.addCleanup(self.server.shutdown)
 
-    def tls_client(self, user):
-        config = self.config(user)
-        config["clusters"][0]["cluster"]["certificate-authority"] = "own/ca.crt"
-        return self.client(config)
-
     def test_server_certificate_is_verified(self):
-        self.serve_tls()
-
         def get(fields):
             config = self.config({"token": TOKEN})
-            config["clusters"][0]["cluster"] |= {"certificate-authority": "own/ca.crt"} | fields
+            config["clusters"][0]["cluster"] |= fields
             return self.client(config).get("/apis")
 
         self.assertIn("groups", get({}))
@@ -232,60 +226,12 @@ class Credentials(unittest.TestCase):
         status = dict(zip(("clientCertificateData", "clientKeyData"), texts.values(), strict=True))
         (self.directory / "out").write_text(json.dumps({"apiVersion": VERSION, "status": status}))
         for user in files, inline, self.plugin("cat out"):
-            self.assertIn("groups", self.tls_client(user).get("/apis"))
-        self.assertRaises(CommandError, self.tls_client({}).get, "/apis")
-
-    def test_password(self):
-        client = self.client(self.config({"username": "a", "password": "b"}))
-        self.assertEqual(client.endpoint.authorization, "Basic YTpi")
-
-    def test_proxy(self):
-        config, proxy = self.config({"token": TOKEN}), FakeApiServer()
-        self.addCleanup(proxy.shutdown)
-        proxy.extra["who"] = {"name": "proxy"}
-        config["clusters"][0]["cluster"]["proxy-url"] = proxy.url
-        self.assertEqual(self.client(config).get("/who"), {"name": "proxy"})
-
-    def test_several_files_select_what_kubectl_selects(self):
-        def write(file, current, names):
-            config = {
-                "apiVersion": "v1",
-                "kind": "Config",
-                "current-context": current,
-                "contexts": [{"name": n, "context": {"cluster": n, "user": n}} for n in names],
-                "clusters": [
-                    {"name": n, "cluster": {"server": f"{self.server.url}/{file}/{n}"}}
-                    for n in names
-                ],
-                "users": [{"name": n, "user": {"token": f"{file}-{n}"}} for n in names],
-            }
-            (self.directory / file).write_text(json.dumps(config))
-
-        write("one", "a", "ac")
-        write("two", "b", "abc")
-        write("blank", "", "b")
-        (self.directory / "empty").touch()
-        template = "{.clusters[0].cluster.server} Bearer {.users[0].user.token}"
-        view = ["kubectl", "config", "view", "--minify", "--raw", f"-ojsonpath={template}"]
-        for files, context in (
-            ("one two", ""),
-            ("two one", ""),
-            ("missing empty blank two one", ""),
-            ("one two", "b"),
-            ("one two", "c"),
-        ):
-            paths = ":".join(str(self.directory / file) for file in files.split())
-            with patch.dict(os.environ, KUBECONFIG=paths):
-                expected = subprocess.check_output([*view, f"--context={context}"], text=True)
-            endpoint = credentials.load(paths, context)
-            self.assertEqual(f"{endpoint.server} {endpoint.authorization}", expected)
-        write("twice", "a", "aa")
-        for file, context in ("blank", None), ("one", "b"), ("twice", None):
-            self.assertRaises(CommandError, Client, str(self.directory / file), context)
+            self.assertIn("groups", self.client(self.config(user)).get("/apis"))
+        self.assertRaises(CommandError, self.client(self.config({})).get, "/apis")
 
     def serve_oidc(self, **metadata):
         """Return the settings of a user whose token has expired."""
-        self.serve_tls()
+        self.server.token = None
         self.server.RequestHandlerClass, self.server.renewals = IdentityProvider, []
         self.server.extra["openid-configuration"] = {"token_endpoint": self.server.url} | metadata
         return {
@@ -298,7 +244,7 @@ class Credentials(unittest.TestCase):
         }
 
     def oidc_client(self, settings):
-        return self.tls_client({"auth-provider": {"name": "oidc", "config": settings}})
+        return self.client(self.config({"auth-provider": {"name": "oidc", "config": settings}}))
 
     def test_oidc_token_is_renewed_once_and_saved(self):
         settings = self.serve_oidc()
@@ -315,10 +261,10 @@ class Credentials(unittest.TestCase):
         """The clouds' libraries are simulated, because they would contact the clouds."""
 
         def token(name, settings):
-            user = {"token": "static", "auth-provider": {"name": name, "config": settings}}
+            user = {"auth-provider": {"name": name, "config": settings}}
             client = self.client(self.config(user))
             client.reload(older_than=float("inf"))
-            return client.endpoint.authorization.removeprefix("Bearer ")
+            return dict(client.endpoint.headers).get("Authorization", "").removeprefix("Bearer ")
 
         modules = "adal google google.auth google.auth.transport.requests".split()
         self.enterContext(patch.dict(sys.modules, dict.fromkeys(modules)))
@@ -328,7 +274,7 @@ class Credentials(unittest.TestCase):
             self.assertEqual(token(name, stored), "stored")
             self.assertEqual(token(name, stored | {"expiry": future, "expires-on": 9e9}), "stored")
             self.assertRaisesRegex(CommandError, "without", token, name, expired)
-        self.assertEqual(token("unknown", stored), "static")
+        self.assertEqual(token("unknown", stored), "")
         output = json.dumps({"credential": {"access_token": "gcloud", "token_expiry": future}})
         self.assertEqual(token("gcp", expired | {"cmd-path": "echo", "cmd-args": output}), "gcloud")
 
@@ -344,7 +290,7 @@ class Credentials(unittest.TestCase):
         acquire.assert_called_once_with("r", "c", "s")
 
     def test_refresh_token_needs_verified_tls(self):
-        settings = self.serve_oidc(token_endpoint=self.server.url)
+        settings = self.serve_oidc(token_endpoint=self.server.url.replace("https", "http"))
         self.assertRaisesRegex(CommandError, "does not use https", self.oidc_client, settings)
         del settings["idp-certificate-authority"]
         self.assertRaisesRegex(CommandError, "verify failed", self.oidc_client, settings)
@@ -358,7 +304,7 @@ class Credentials(unittest.TestCase):
 
     def test_failed_plugin_is_not_anonymous(self):
         for script, pattern in (
-            ("echo log in >&2; exit 1", "log in"),
+            ("exit 3", "status 3"),
             (f"echo {TOKEN}", "decode"),
             (f"echo '{json.dumps({'apiVersion': VERSION, 'status': {}})}'", "neither"),
         ):
@@ -370,8 +316,6 @@ class Credentials(unittest.TestCase):
         self.enterContext(patch.object(credentials, "SERVICE_ACCOUNT", self.directory))
         with patch.dict(os.environ, clear=True), self.assertRaisesRegex(CommandError, "not set"):
             Client("in-cluster", None)
-        self.serve_tls()
-        self.rotate(TOKEN)
         (self.directory / "ca.crt").symlink_to("own/ca.crt")
         port = str(self.server.server_port)
         address = {"KUBERNETES_SERVICE_HOST": "127.0.0.1", "KUBERNETES_SERVICE_PORT": port}
@@ -387,7 +331,8 @@ class Credentials(unittest.TestCase):
             config | {"users": {"name": "u", "token": TOKEN}},
             self.config({"token": f"{TOKEN}\nx"}),
             self.config({"token": f"{TOKEN}€"}),
-            self.config({"token": TOKEN, "as": "admin"}),
+            self.config({"token": TOKEN, "as-groups": ["admins"]}),
+            self.config({"token": TOKEN, "as": "a", "as-groups": TOKEN}),
             self.config({"tokenFile": TOKEN}),
             self.config({"client-certificate": "token", "client-key-data": TOKEN}),
             self.config({"client-certificate": "token"}),

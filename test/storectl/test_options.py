@@ -1,6 +1,7 @@
 """The entry point, global options and --verbose.  Run by 660_storectl_options.pl."""
 
 import json
+import ssl
 import subprocess
 import sys
 import tempfile
@@ -10,6 +11,9 @@ from pathlib import Path
 from textwrap import dedent, indent
 
 from fake_apiserver import FakeApiServer
+
+from storectl.bundle import Member
+from storectl.pki import issuing
 
 from storectl import VERSION, cli
 from storectl.errors import Exit
@@ -90,7 +94,10 @@ class Verbose(unittest.TestCase):
     def setUp(self):
         self.directory = Path(self.enterContext(tempfile.TemporaryDirectory()))
         self.config = self.directory / "config"
-        self.server = FakeApiServer()
+        issuing.issue(issuing.Request(self.directory / "tls", [Member.parse("a=127.0.0.1")]))
+        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        tls.load_cert_chain(*(self.directory / f"tls/a/server.{end}" for end in ("crt", "key")))
+        self.server = FakeApiServer(tls)
         self.addCleanup(self.server.shutdown)
 
     def log_of(self, code):
@@ -113,10 +120,11 @@ verify.run = run
 
     def write_config(self, name, user):
         server = self.server.url.replace("//", f"//user:{SECRET}@")
+        cluster = {"server": server, "certificate-authority": "tls/ca.crt"}
         config = {
             "current-context": name,
             "contexts": [{"name": name, "context": {"cluster": "c", "user": "u"}}],
-            "clusters": [{"name": "c", "cluster": {"server": server}}],
+            "clusters": [{"name": "c", "cluster": cluster}],
             "users": [{"name": "u", "user": user}],
         }
         self.config.write_text(json.dumps(config))

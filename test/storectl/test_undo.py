@@ -4,12 +4,13 @@ import unittest
 from datetime import UTC, datetime
 from unittest.mock import Mock, patch
 
+from storectl.commands import revert, undelete
 from storectl.commands.revert import usable_state
 from storectl.errors import CommandError
 from storectl.kube.client import ApiError
 from storectl.undo import completeness, manifests
 from storectl.undo.api_plan import ApiPlan
-from storectl.undo.cluster import check_not_terminating
+from storectl.undo.cluster import Cluster, check_not_terminating
 from storectl.undo.options import open_cluster
 from storectl.undo.states import RESTORE, State
 from storectl.undo.volumes import Binding
@@ -95,6 +96,41 @@ class Secrets(unittest.TestCase):
         self.assertEqual(planned(deleted("Secret", {"data": {"a": "Yg=="}})), RESTORE)
         self.assertIn("not mirrored", planned(deleted("Secret", {"data": {"a": "(redacted)"}})))
         self.assertIn("encrypted", planned(deleted("Secret", {"unreadable": "x"}, "k8s:enc:a:b:c")))
+
+    def test_redacted_annotation_is_never_written(self):
+        fields = {"metadata": {"annotations": {"a": "(redacted)", "b": "kept"}}}
+        self.assertIn("not mirrored", planned(deleted("Secret", fields)))
+        token = deleted("Secret", fields | {"type": "kubernetes.io/service-account-token"})
+        self.assertEqual(planned(token), RESTORE)
+        self.assertEqual(manifests.fresh(token.object)["metadata"], {"annotations": {"b": "kept"}})
+
+
+class Redirection(unittest.TestCase):
+    """The address leads to another cluster by the time that the user confirms."""
+
+    def setUp(self):
+        self.enterContext(patch("storectl.undo.cluster.Client")).return_value.call.return_value = {}
+        self.cluster, self.options = Cluster(Mock()), Mock(output=None, dry_run=False, wait=0)
+        self.cluster.get = Mock(side_effect=[{"metadata": {"uid": uid}} for uid in "ab"])
+        row = dict.fromkeys(("api_group", "kind_version", "kind", "namespace", "name", "uid"), "a")
+        self.assertTrue(self.cluster.has_origin(Mock(rows=lambda *_: [row]), "/r", "shop"))
+
+    def test_undelete_creates_nothing(self):
+        creator = Mock(cluster=self.cluster, plan=[claim()])
+        with self.assertRaisesRegex(CommandError, "no longer"):
+            undelete.create(creator, self.options, is_partial=False)
+        creator.create_all.assert_not_called()
+
+    def test_revert_writes_nothing(self):
+        place = Mock(read=lambda: {"data": 1}, write=Mock(return_value={"data": 2}))
+        with (
+            patch.object(revert.shared, "open_cluster", lambda _: self.cluster),
+            patch.object(revert.integrity, "on_any_member", lambda *_: (0, 0, "/r", 1, {})),
+            patch.multiple(revert, ApiObject=lambda *_: place, report=Mock()),
+            self.assertRaisesRegex(CommandError, "no longer"),
+        ):
+            revert.run(self.options)
+        place.write.assert_called_once_with({"data": 1}, dry_run=True)
 
 
 class Revert(unittest.TestCase):

@@ -10,6 +10,7 @@ LIBRARIES = {
     "google": ("protobuf", "python3-protobuf"),
     "grpc": ("grpcio", "python3-grpcio"),
     "psycopg2": ("psycopg2-binary", "python3-psycopg2"),
+    "socks": ("PySocks", "python3-socks"),
     "urllib3": ("urllib3", "python3-urllib3"),
     "yaml": ("PyYAML", "python3-yaml"),
 }

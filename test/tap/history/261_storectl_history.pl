@@ -106,4 +106,17 @@ fails([ @undelete, qw(ns/e -y) ], 1, qr/encrypted.*Use --at/s, 'encrypted namesp
 sql("SELECT store.compact($start - 1)");
 fails([ @undelete, qw(ns/shop -y) ], 1, qr/before the history starts/, 'compacted history');
 
+sql(q{SELECT put('/r/secrets/vault/key', object('Secret', 'vault', 'key',
+	jsonb_build_object('data', jsonb_build_object('k', 'canary' || i)),
+	jsonb_build_object('annotations', jsonb_build_object('a/b', 'canary' || i))))
+	FROM generate_series(1, 2) i});
+for my $format (qw(--full --json))
+{
+	my @secret = ('history', @viewer, qw(secret/key -n vault), $format);
+
+	like(succeeds(\@secret, $format), qr{\A(?!.*canary).*/data/k.*\(hidden\)}s, 'no values');
+	like(succeeds([ @secret, '--show-secrets' ], $format), qr/canary1.*canary2/s, 'on request');
+}
+fails([ @history, '--show-secrets' ], 2, qr{TYPE/NAME}, 'the timeline never shows them');
+
 done_testing();

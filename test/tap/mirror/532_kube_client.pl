@@ -12,8 +12,11 @@ my $top = $ENV{TESTDIR};
 local $ENV{PYTHONPATH} = "$top/contrib/storectl";
 seed();
 
-my ($status, undef, $err) = capture('/usr/bin/python3', '-B', "$top/test/storectl/test_kube.py");
-is($status, 0, join ' ', 'test_kube.py', $err =~ /^(?:FAIL|ERROR): (\w+)/mg)
-  or diag($err);
+for my $file (qw(test_kube.py test_kubeconfig.py))
+{
+	my ($status, undef, $err) = capture('/usr/bin/python3', '-B', "$top/test/storectl/$file");
+
+	is($status, 0, join ' ', $file, $err =~ /^(?:FAIL|ERROR): (\w+)/mg) or diag($err);
+}
 
 done_testing();

@@ -221,6 +221,11 @@ sub check_secrets
 	is( fails([ @diff, \($secret =~ s/AA/BB/r) ], 1, qr//, 'diff'),
 		"secret/key in namespace default would be configured\n  .data.k\n    - ***\n    + ***\n",
 		'diff shows no value');
+	my $annotated = $secret =~ s/a: b\}/a: c}, annotations: {x.y\/z: canary}/r;
+	like(
+		fails([ @diff, \$annotated ], 1, qr//, 'diff'),
+		qr/\A(?!.*canary).*annotations.*labels.*"c"/s,
+		'nor an annotation, but labels');
 	my $log = slurp_file($node->logfile);
 	like($log, qr/STATEMENT: .*store\.apply\(convert_from/, 'statements are logged');
 	unlike($log, qr/canary|@{[ unpack 'H*', 'canary' ]}/, 'without the values of Secrets');

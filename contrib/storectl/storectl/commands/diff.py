@@ -6,6 +6,7 @@ Like kubectl diff, exits with 0 if nothing would change, with 1 if something
 would, and with a higher status on an error.  Values of Secrets are not shown.
 """
 
+import re
 from argparse import ArgumentParser, Namespace
 
 from storectl import arguments
@@ -13,6 +14,7 @@ from storectl.database import Row, connect
 from storectl.errors import Exit
 from storectl.manifest.applier import Applier, Outcome, add_options
 from storectl.output import print_json, print_line
+from storectl.secrecy import conceal_text
 
 DIFFERS, TROUBLE = Exit.FAILED, Exit.USAGE
 
@@ -23,11 +25,18 @@ def configure(parser: ArgumentParser) -> None:
     arguments.define(parser, run)
 
 
+def concealed(change: Row, *, is_secret: bool) -> Row:
+    # These paths do not escape the dots in a name, such as an annotation's.
+    head, middle, tail = change["path"].partition(".annotations.")
+    path = re.findall(r"[^.\[\]]+", head) + (["annotations", tail] if middle else [])
+    return change | {
+        side: change[side] and conceal_text(change[side], path, "***", is_secret=is_secret)
+        for side in ("old", "new")
+    }
+
+
 def describe(outcome: Outcome) -> Row:
-    """The annotations of a Secret may hold a copy of its data, so every value is hidden."""
-    changes = outcome.changes
-    if outcome.kind.name == "Secret":
-        changes = [c | {side: c[side] and "***" for side in ("old", "new")} for c in changes]
+    changes = [concealed(c, is_secret=outcome.kind.name == "Secret") for c in outcome.changes]
     metadata = outcome.result["metadata"]
     return {
         "name": f"{outcome.kind.label}/{metadata['name']}",

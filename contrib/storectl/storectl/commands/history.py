@@ -4,13 +4,14 @@
   storectl history -A --kind rolebinding,secret --since 1d --html changes.html
   storectl history deploy/web -n shop
 
-Without TYPE/NAME, changes are grouped by owner, the values of Secrets are hidden, and status
-updates and the routine work of controllers are only counted.  With TYPE/NAME, every changed
-field of that object is listed.
+Without TYPE/NAME, changes are grouped by owner, and status updates and the routine work of
+controllers are only counted.  With TYPE/NAME, every changed field of that object is listed.
+The values of Secrets are hidden.
 """
 
 import json
 import os
+import re
 import sys
 from argparse import ArgumentParser, Namespace
 from collections.abc import Iterable, Iterator
@@ -37,6 +38,7 @@ from storectl.history.subject import (
 )
 from storectl.history.text import BOLD, GREEN, PLAIN, RED
 from storectl.output import print_document, print_json, print_line, progress, warn
+from storectl.secrecy import conceal_text
 from storectl.visibility import Visibility
 
 DEFAULT_LIMIT = 100_000
@@ -46,8 +48,7 @@ GONE = "RS410"  # the SQLSTATE for a time before the retained history
 CHANGES = """
     SELECT at, resource_version, ordinal, type, origin, path, manager,
         jsonb_pretty(old_value) AS old, jsonb_pretty(new_value) AS new,
-        (to_jsonb(c) - ARRAY[CASE WHEN old_value IS NULL THEN 'old_value' END,
-            CASE WHEN new_value IS NULL THEN 'new_value' END])::text AS json
+        (to_jsonb(c) - 'old_value' - 'new_value')::text AS json
     FROM unnest(%s) AS k, store.changes(coalesce(%s, %s), %s, k, %s, %s, %s) AS c
     WHERE api_group = %s ORDER BY resource_version, ordinal, type = 'ADDED', path COLLATE "C"
 """
@@ -82,6 +83,7 @@ def configure(parser: ArgumentParser) -> None:
     add("--until", metavar="TIME", help="(default: now)")
     add("--all", action="store_true", help="also show status updates and routine writes")
     add("--full", action="store_true", help="print added and deleted objects, and long changes")
+    add("--show-secrets", action="store_true", help="with TYPE/NAME, print the values of Secrets")
     add("--html", type=Path, metavar="FILE", help="write an interactive timeline to this file")
     limit = "read only the newest N writes (default: %(default)s)"
     add("--limit", type=int, default=DEFAULT_LIMIT, metavar="N", help=limit)
@@ -103,6 +105,19 @@ def lines(changes: list[Row], *, full: bool) -> Iterator[tuple[int, str]]:
                 for style, sign, value in (RED, "-", field["old"]), (GREEN, "+", field["new"]):
                     if value is not None:
                         yield from ((style, f"    {sign} {line}") for line in value.split("\n"))
+
+
+def concealed(change: Row, *, is_secret: bool) -> Row:
+    path = [step.replace("~1", "/").replace("~0", "~") for step in change["path"].split("/")[1:]]
+    return change | {
+        side: change[side] and conceal_text(change[side], path, '"(hidden)"', is_secret=is_secret)
+        for side in ("old", "new")
+    }
+
+
+def as_json(change: Row) -> str:
+    values = "".join(f', "{side}_value": {change[side]}' for side in ("old", "new") if change[side])
+    return re.sub(r"\n *", "", f"{change['json'][:-1]}{values}}}")
 
 
 def has_keys(session: Session, kind: str) -> bool:
@@ -172,8 +187,10 @@ def show_fields(session: Session, options: Namespace) -> None:
     visibility.warn()
     if not (changes or visibility.is_complete or visible):
         raise CommandError(f"found no state of {target} that this role can read")
+    if not options.show_secrets:
+        changes = [concealed(row, is_secret=target.kind.name == "Secret") for row in changes]
     if options.json:
-        print_document("[" + ",\n ".join(change["json"] for change in changes) + "]\n")
+        print_document("[" + ",\n ".join(map(as_json, changes)) + "]\n")
         return
     if not changes:
         query, kind = "SELECT %s FROM text(%s) AS k", target.kind.name
@@ -246,5 +263,7 @@ def run(options: Namespace) -> Exit:
     if options.html:
         page.check_path(options.html)
     is_timeline = options.target is None or options.html
+    if is_timeline and options.show_secrets:
+        raise CommandError("--show-secrets requires TYPE/NAME, and no --html", code=Exit.USAGE)
     (show_timeline if is_timeline else show_fields)(connect(options), options)
     return Exit.OK

@@ -324,6 +324,8 @@ def run(options: Namespace) -> Exit:
     confirm(
         options, f"This changes {target}" + (f" at {cluster.client.server}." if cluster else ".")
     )
+    if cluster:
+        cluster.check_unchanged()
     written = write(place, live, gone)[1]
     if options.wait:
         progress(f"Written; checking for {options.wait:g} s.")

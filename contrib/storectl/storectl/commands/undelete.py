@@ -168,6 +168,7 @@ def create(creator: Creator, options: Namespace, *, is_partial: bool) -> Exit:
         warn(" ".join([f"{amount(len(problems))} of the plan cannot be restored.", *hints]))
     if states:
         confirm(options, f"This creates {amount(len(states))} at {creator.client.server}.")
+        creator.cluster.check_unchanged()
     try:
         creator.create_all()
         if creator.created:

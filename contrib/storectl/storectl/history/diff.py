@@ -13,7 +13,7 @@ from difflib import SequenceMatcher
 from enum import Enum
 from typing import Any
 
-from storectl.history.secrecy import LAST_APPLIED, Hidden, conceal, conceal_secret
+from storectl.secrecy import LAST_APPLIED, Hidden, conceal, conceal_secret
 
 Object = dict[str, Any]
 

@@ -11,7 +11,7 @@ from urllib.parse import urlencode
 
 from storectl import VERSION
 from storectl.errors import CommandError, Exit
-from storectl.kube import credentials
+from storectl.kube import credentials, transport
 from storectl.output import warn
 
 log = logging.getLogger(__name__)
@@ -54,7 +54,8 @@ class Client:
 
     def load(self) -> None:
         self.endpoint = credentials.load(self.kubeconfig, self.context)
-        self.server = self.endpoint.server
+        # A later "kubectl config use-context" must not lead this client to another cluster.
+        self.context, self.server = self.endpoint.context, self.endpoint.server
         self.loaded_at = time.monotonic()
 
     def reload(self, older_than: float) -> None:
@@ -71,14 +72,12 @@ class Client:
 
         with self.lock:
             endpoint = self.endpoint
-        if endpoint.authorization:
-            headers = headers | {"Authorization": endpoint.authorization}
         log.debug("%s %s%s", method, endpoint.server, target)
         try:
             return endpoint.pool.urlopen(
                 method,
                 endpoint.server + target,
-                headers=headers,
+                headers=transport.header_list(headers, endpoint.headers),
                 retries=False,
                 redirect=False,
                 preload_content=False,
@@ -88,7 +87,7 @@ class Client:
             raise self.unavailable(error) from None
         except ValueError:
             # The message would quote the header.
-            raise CommandError(f"{self.kubeconfig}: the token has invalid characters") from None
+            raise CommandError(f"{self.kubeconfig}: a credential has invalid characters") from None
 
     def read(self, response: Any) -> bytes:
         from urllib3.exceptions import HTTPError

@@ -1,35 +1,33 @@
 """Turns a kubeconfig, or a Pod's service account, into authenticated access to an API server."""
 
-import json
-import logging
 import os
 import re
 import ssl
-import subprocess
 from argparse import ArgumentParser
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
+from urllib.parse import quote, urlsplit
 
 from storectl.database import describe
-from storectl.errors import CommandError, Exit
-from storectl.kube import kubeconfig, providers, transport
+from storectl.errors import CommandError
+from storectl.kube import kubeconfig, plugins, providers, proxies, transport
 from storectl.kube.kubeconfig import Entry
 from storectl.pki.handshake import Identity
 
-log = logging.getLogger(__name__)
+Headers = list[tuple[str, str]]  # a name can occur several times
 
 IN_CLUSTER = "in-cluster"
 SERVICE_ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
-IMPERSONATION = ("as", "as-uid", "as-groups", "as-user-extra")
 
 
 @dataclass(frozen=True)
 class Endpoint:
+    context: str
     server: str
     is_verified: bool
     pool: Any
-    authorization: str = field(repr=False)  # the header's value, or empty
+    headers: Headers = field(repr=False)
 
 
 def add_arguments(parser: ArgumentParser, purpose: str) -> None:
@@ -38,8 +36,8 @@ def add_arguments(parser: ArgumentParser, purpose: str) -> None:
     parser.add_argument("--context", help="context of the kubeconfig (default: the current one)")
 
 
-def service_account() -> tuple[Entry, Entry]:
-    """Return the cluster and the user that a kubeconfig for this Pod would have."""
+def service_account() -> tuple[str, Entry, Entry]:
+    """Return the context, the cluster and the user that a kubeconfig for this Pod would have."""
     host, port = (os.environ.get(f"KUBERNETES_SERVICE_{part}") for part in ("HOST", "PORT"))
     if not (host and port):
         message = f"{IN_CLUSTER}: KUBERNETES_SERVICE_HOST or KUBERNETES_SERVICE_PORT is not set"
@@ -47,91 +45,73 @@ def service_account() -> tuple[Entry, Entry]:
     server = f"https://[{host}]:{port}" if ":" in host else f"https://{host}:{port}"
     cluster = {"server": server, "certificate-authority": "ca.crt"}
     return (
+        IN_CLUSTER,
         Entry(SERVICE_ACCOUNT / "ca.crt", IN_CLUSTER, cluster),
         Entry(SERVICE_ACCOUNT / "token", IN_CLUSTER, {"tokenFile": "token"}),
     )
 
 
-def run_plugin(user: Entry) -> tuple[str, Identity | None]:
-    """Return the token and the client certificate of a credential plugin; one may be missing."""
-    plugin = user.fields["exec"]
-    program, version = plugin["command"], plugin["apiVersion"]
-
-    def failure(reason: str) -> CommandError:
-        message = f"{user.file}: could not get credentials from {program}: {reason}"
-        return CommandError(message, code=Exit.UNAVAILABLE)
-
-    spec = {"interactive": os.isatty(0)}
-    request = json.dumps({"apiVersion": version, "kind": "ExecCredential", "spec": spec})
-    variables = {each["name"]: each["value"] for each in plugin.get("env") or ()}
-    log.debug("running the credential plugin %s", program)  # its arguments can hold a secret
-    try:
-        done = subprocess.run(
-            [program, *(plugin.get("args") or ())],
-            capture_output=True,
-            errors="replace",
-            cwd=user.file.parent,
-            env=os.environ | variables | {"KUBERNETES_EXEC_INFO": request},
-            check=False,
-        )
-    except OSError as error:
-        raise failure(str(error.strerror)) from None
-    if done.returncode != 0:
-        raise failure(f"exit status {done.returncode}\n{done.stderr}".strip())
-    try:
-        response = json.loads(done.stdout)
-        if response["apiVersion"] != version:
-            raise failure(f"its output does not have apiVersion {version}")
-        status, identity = response["status"], None
-        if certificate := status.get("clientCertificateData"):
-            identity = Identity(certificate.encode(), status["clientKeyData"].encode())
-        token = (status.get("token") or "").strip()
-    except (AttributeError, KeyError, TypeError, ValueError):
-        raise failure("could not decode its output as an ExecCredential") from None
-    if not (token or identity):
-        raise failure("its output has neither a token nor a certificate")
-    return token, identity
-
-
 def stored_token(user: Entry) -> str:
-    token = (user.text("token") or (user.content("tokenFile") or b"").decode()).strip()
-    if user.text("tokenFile") and not token:
+    """A file can be rotated, so it comes first.  The token stands in if it cannot be read."""
+    token = user.text("token").strip()
+    try:
+        rotated = (user.content("tokenFile") or b"").decode().strip()
+    except CommandError:
+        if not token:
+            raise
+        return token
+    if user.text("tokenFile") and not (rotated or token):
         raise CommandError(f'{user.file}: tokenFile of "{user.name}" is empty')
-    return token
+    return rotated or token
 
 
-def authenticate(user: Entry) -> tuple[str, Identity | None]:
+def authenticate(user: Entry, cluster: Entry) -> tuple[str, Identity | None]:
     """Return the Authorization header and the client certificate."""
-    if any(user.fields.get(field) for field in IMPERSONATION):
-        raise CommandError(f"{user.file}: impersonation is not supported", "Use another --context.")
-    token, identity = providers.token(user) or stored_token(user), None
-    if not token and user.fields.get("exec"):
-        token, identity = run_plugin(user)
-    if not identity and (certificate := user.content("client-certificate")) is not None:
+    token, identity = stored_token(user) or providers.token(user), None
+    if (certificate := user.content("client-certificate")) is not None:
         identity = Identity(certificate, user.content("client-key") or certificate)
     if not token and user.text("username"):
         return transport.basic_login(user.text("username"), user.text("password")), identity
+    if not (token or identity) and user.fields.get("exec"):
+        token, identity = plugins.run(user, cluster)
     return token and f"Bearer {token}", identity
 
 
-def open_endpoint(cluster: Entry, user: Entry) -> Endpoint:
+def impersonation(user: Entry) -> Headers:
+    groups, extra = user.fields.get("as-groups") or [], user.fields.get("as-user-extra") or {}
+    if not all(isinstance(values, list) for values in (groups, *extra.values())):
+        raise TypeError
+    headers = [("User", user.text("as")), ("Uid", user.text("as-uid"))]
+    headers += [("Group", group) for group in groups]
+    headers += [(f"Extra-{quote(key, safe='')}", item) for key in extra for item in extra[key]]
+    if not user.text("as") and any(value for _, value in headers):
+        raise CommandError(f'{user.file}: "{user.name}" impersonates without naming a user in "as"')
+    return [(f"Impersonate-{name}", value) for name, value in headers if value]
+
+
+def open_endpoint(context: str, cluster: Entry, user: Entry) -> Endpoint:
     # Messages name the server, so it must not keep a "USER:PASSWORD@".
     server = re.sub(r"^(\w+://)?[^/]*@", r"\1", cluster.text("server")).rstrip("/")
     if not server:
         raise CommandError(f'{cluster.file}: cluster "{cluster.name}" has no server')
-    authorization, identity = authenticate(user)
     trust = cluster.content("certificate-authority")
     is_verified = cluster.fields.get("insecure-skip-tls-verify") is not True
     if "://" not in server:
-        server = f"{'https' if trust or identity or not is_verified else 'http'}://{server}"
+        has_tls = trust or not is_verified or user.content("client-certificate")
+        server = f"{'https' if has_tls else 'http'}://{server}"
+    headers, identity = impersonation(user), None
+    if urlsplit(server).scheme == "https":  # credentials are never sent in the clear
+        authorization, identity = authenticate(user, cluster)
+        if authorization:
+            headers.append(("Authorization", authorization))
     pool = transport.open_pool(
         trust,
         identity,
         is_verified=is_verified,
         server_name=cluster.text("tls-server-name"),
-        proxy=cluster.text("proxy-url"),
+        proxy=cluster.text("proxy-url") or proxies.from_environment(server),
     )
-    return Endpoint(server, is_verified, pool, authorization)
+    return Endpoint(context, server, is_verified, pool, headers)
 
 
 def load(path: str, context: str | None) -> Endpoint:

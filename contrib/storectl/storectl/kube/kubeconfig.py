@@ -5,10 +5,11 @@ and keys, so an error may quote the name of an entry or a field, but no value.
 """
 
 import base64
+import json
 import logging
 import os
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
@@ -61,7 +62,10 @@ def checked(source: object) -> Iterator[None]:
 
 def read(file: Path) -> dict[str, Any]:
     with checked(file):
-        return dict(yaml.safe_load(file.read_bytes()) or {})
+        data = file.read_bytes()
+        with suppress(ValueError):
+            return dict(json.loads(data) or {})  # PyYAML refuses JSON that is indented with tabs
+        return dict(next(yaml.safe_load_all(data), None) or {})
 
 
 def find(documents: dict[Path, dict[str, Any]], kind: str, name: str) -> Entry | None:
@@ -75,8 +79,8 @@ def find(documents: dict[Path, dict[str, Any]], kind: str, name: str) -> Entry |
     return None
 
 
-def select(paths: str, context_name: str | None) -> tuple[Entry, Entry]:
-    """Return the cluster and the user of a context.  An anonymous user has no fields."""
+def select(paths: str, context_name: str | None) -> tuple[str, Entry, Entry]:
+    """Return a context's name, cluster and user.  An anonymous user has no fields."""
     files = [Path(os.path.expanduser(part)) for part in paths.split(os.pathsep) if part]
     documents = {file: read(file) for file in files if file.exists()}
     if not documents:
@@ -94,4 +98,4 @@ def select(paths: str, context_name: str | None) -> tuple[Entry, Entry]:
         raise CommandError(f"{paths} has no current context", "Use --context.")
     context = require("context", str(current))
     user = find(documents, "user", context.text("user")) or Entry(context.file, "", {})
-    return require("cluster", context.text("cluster")), user
+    return context.name, require("cluster", context.text("cluster")), user

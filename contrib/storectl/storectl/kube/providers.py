@@ -18,7 +18,7 @@ import yaml
 
 from storectl.errors import CommandError, Exit
 from storectl.files import write_file
-from storectl.kube import kubeconfig, transport
+from storectl.kube import kubeconfig, proxies, transport
 from storectl.kube.kubeconfig import Entry
 
 log = logging.getLogger(__name__)
@@ -69,8 +69,9 @@ def oidc(settings: Entry) -> dict[str, str]:
     headers = {"Content-Type": "application/x-www-form-urlencoded"}
     if secret:
         headers["Authorization"] = transport.basic_login(quote_plus(client), quote_plus(secret))
-    pool = transport.open_pool(settings.content("idp-certificate-authority"))
     issuer = settings.text("idp-issuer-url").rstrip("/")
+    trust = settings.content("idp-certificate-authority")
+    pool = transport.open_pool(trust, proxy=proxies.from_environment(issuer))
     metadata = request(pool, f"{issuer}/.well-known/openid-configuration", {})
     new = request(pool, metadata["token_endpoint"], headers, urlencode(form))
     return {"id-token": new["id_token"], "refresh-token": new.get("refresh_token") or refresh}

@@ -17,6 +17,7 @@ from storectl.etcd.client import shown
 from storectl.etcd.messages import put
 from storectl.kube.client import Client
 from storectl.kube.discovery import Resource, discover
+from storectl.kube.redaction import redact_annotations
 from storectl.mirror.api_kinds import DEFINING, Kinds, is_wanted, unmatched
 from storectl.mirror.api_objects import Redactor, Renderer, is_secret
 from storectl.mirror.api_reader import Reader
@@ -93,6 +94,15 @@ class ApiFollower:
             target.advance(Change(pending, put(rendered.key, value=rendered.value)))
         target.advance(Change(replace(pending, is_redacted=True)))
 
+    def redact_stored_annotations(self, position: Position) -> None:
+        """An earlier release kept more annotations, and a Secret may never change again."""
+        target = self.target
+        renderer = Renderer(self.prefix, position.resource, target.max_bytes - RESERVED_BYTES, None)
+        for secret in target.objects(position.resource):
+            if (redacted := redact_annotations(secret)) != secret:
+                rendered = renderer.render(redacted)
+                target.advance(Change(position, put(rendered.key, value=rendered.value)))
+
     def claim(self) -> None:
         """Take the checkpoint over from any process that is still writing it."""
         target = self.target
@@ -105,6 +115,8 @@ class ApiFollower:
         state = target.state
         state.owner, state.source_prefix = self.owner, API_SOURCE
         for position in target.positions().values():
+            if position.is_redacted:
+                self.redact_stored_annotations(position)
             if not is_wanted(position.resource, self.options):
                 progress(f"deleting {position.resource} from the copy")
                 target.remove_kind(Removal(position.resource, Gap("removed kind")))

@@ -9,17 +9,11 @@ from typing import Any, NamedTuple
 
 from storectl.kube.client import Object
 from storectl.kube.discovery import Resource
-from storectl.kube.redaction import REDACTED
+from storectl.kube.redaction import REDACTED, redact_annotations
 
 MAX_KEY_BYTES = 2048
 MAX_DEPTH = 128  # STORE_MAX_DEPTH
 HEAD_BYTES = 160  # of a value; they include its stamp
-# Tools that repeat a Secret's values in an annotation.
-REVEALING_ANNOTATIONS = (
-    "kubectl.kubernetes.io/last-applied-configuration",
-    "kapp.k14s.io/original",
-    "openshift.io/token-secret.value",
-)
 IDENTIFYING_FIELDS = ("name", "namespace", "uid", "resourceVersion", "creationTimestamp")
 ENCODER = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"), sort_keys=True)
 
@@ -114,12 +108,9 @@ class Redactor:
         return {name: aliases.get(marker, marker) for name, marker in own.items()}
 
     def redact(self, secret: Object) -> Object:
-        metadata = dict(secret["metadata"])
-        annotations = metadata.pop("annotations", None) or {}
-        if kept := {k: v for k, v in annotations.items() if k not in REVEALING_ANNOTATIONS}:
-            metadata["annotations"] = kept
-        data = {"data": self.markers(metadata, secret["data"])} if secret.get("data") else {}
-        return secret | data | {"metadata": metadata}
+        data = secret.get("data")
+        markers = {"data": self.markers(secret["metadata"], data)} if data else {}
+        return redact_annotations(secret) | markers
 
 
 class Renderer:

@@ -51,6 +51,7 @@ def check_not_terminating(value: Object) -> None:
 class Cluster:
     def __init__(self, options: Namespace) -> None:
         self.client = Client(options.kubeconfig, options.context)
+        self.landmark: tuple[tuple[str, str, str | None, str], str] | None = None  # and its uid
         self.forget()
 
     def forget(self) -> None:
@@ -97,15 +98,28 @@ class Cluster:
         """Tell whether the API server has a uid that the origin has."""
         for row in session.rows(LANDMARKS, origin, namespace, namespace):
             api_version = f"{row['api_group']}/{row['kind_version']}".lstrip("/")
+            name = (api_version, row["kind"], row["namespace"], row["name"])
             try:
-                live = self.get(api_version, row["kind"], row["namespace"], row["name"])
+                live = self.get(*name)
             except ApiError as error:
                 if error.status != 403:
                     raise
                 continue
             if dig(live, "metadata", "uid") == row["uid"]:
+                self.landmark = name, row["uid"]
                 return True
         return False
+
+    def check_unchanged(self) -> None:
+        """While the user read the plan, the kubeconfig or a tunnel may have been redirected."""
+        if (
+            self.landmark
+            and dig(self.get(*self.landmark[0]), "metadata", "uid") != self.landmark[1]
+        ):
+            raise CommandError(
+                f"{self.client.server} may no longer be the same cluster; nothing was written",
+                "Check --kubeconfig and --context, and repeat the command.",
+            )
 
     def choose_origins(self, session: Session, origins: list[str], namespace: str) -> list[str]:
         """Keep the origins that are this cluster, so that no other one gets their objects."""

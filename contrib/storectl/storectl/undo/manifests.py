@@ -4,6 +4,7 @@ from copy import deepcopy
 from typing import Any
 
 from storectl.kube.client import Object
+from storectl.kube.redaction import redacted_annotations
 from storectl.undo.rules import TOKEN_TYPE
 from storectl.undo.states import PREVIOUS_UID, dig, entries
 
@@ -76,7 +77,7 @@ def assigned(value: Object) -> list[Path]:
     if type_of(value) == ("batch", "Job") and not dig(value, "spec", "manualSelector"):
         paths += GENERATED_SELECTOR
     if type_of(value) == ("", "Secret") and value.get("type") == TOKEN_TYPE:
-        paths += TOKEN
+        paths += TOKEN + annotations(*redacted_annotations(value))
     return paths
 
 
