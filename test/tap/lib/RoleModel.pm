@@ -269,11 +269,11 @@ sub chance { return rand() < $_[0] }
 sub text { return defined $_[0] ? StoreCluster::quote($_[0]) : 'NULL' }
 
 my %LETS_CALL = (
-	read => [qw(read)],
-	write => [qw(read write lease)],
+	read => [qw(read check)],
+	write => [qw(read check write lease)],
 	monitor => [qw(monitor)],
-	admin => [qw(read write lease monitor admin)],
-	peer => [qw(peer identity)]);
+	admin => [qw(read check write lease monitor admin)],
+	peer => [qw(peer identity check)]);
 
 # The rights that come with store.grant_...()
 sub allow_grant
