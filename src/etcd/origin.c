@@ -30,6 +30,26 @@ origin_configure(const char *list)
 	allowed = list != NULL ? strdup(list) : NULL;
 }
 
+static bool
+has_default_port(const char *item, size_t size, const char *scheme, const char *port)
+{
+	return size > strlen(scheme) + strlen(port) && strncasecmp(item, scheme, strlen(scheme)) == 0 &&
+		strncmp(item + size - strlen(port), port, strlen(port)) == 0;
+}
+
+/* Return the length of a URL without what browsers leave out: a final slash, and a default port. */
+static size_t
+origin_length(const char *item, size_t size)
+{
+	if (item[size - 1] == '/')
+		size--;
+	if (has_default_port(item, size, "https://", ":443"))
+		return size - strlen(":443");
+	if (has_default_port(item, size, "http://", ":80"))
+		return size - strlen(":80");
+	return size;
+}
+
 bool
 origin_is_allowed(const char *origin, size_t length)
 {
@@ -44,9 +64,8 @@ origin_is_allowed(const char *origin, size_t length)
 	{
 		size_t		size = strcspn(item, SEPARATORS);
 
-		/* An origin has no path, but a URL that is copied from a browser ends with a slash. */
 		if ((size == 1 && *item == '*') ||
-			(size - (item[size - 1] == '/') == length && strncasecmp(item, origin, length) == 0))
+			(origin_length(item, size) == length && strncasecmp(item, origin, length) == 0))
 			return true;
 		item += size;
 	}

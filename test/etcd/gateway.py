@@ -212,11 +212,12 @@ class Store(unittest.TestCase):
                 self.assertEqual(got.getheader("Access-Control-Allow-Origin"), origin)
             with closing(WebSocket("/v3/watch", f"Origin: {origin}")) as client:
                 self.assertEqual(client.status, 101)
-        for version in "--http1.1", "--http2-prior-knowledge":
+        # In HTTP/2, an answer before the end of the request resets the stream; curl 7 fails.
+        body = json.dumps({"key": b64("preflight")})
+        for request_options in ["--http1.1", "-d", body], ["--http2-prior-knowledge"]:
             url = f"{ENDPOINT.geturl()}/v3/kv/put"
-            options = ["-si", version, "-XOPTIONS", "-HOrigin: http://localhost:3000"]
-            body = json.dumps({"key": b64("preflight")})
-            head = subprocess.check_output(["curl", *options, "-d", body, url], text=True)
+            options = ["-si", *request_options, "-XOPTIONS", "-HOrigin: http://localhost:3000"]
+            head = subprocess.check_output(["curl", *options, url], text=True)
             self.assertRegex(head, r"(?s)^\S+ 200.*allow-headers: [^\n]*authorization")
         self.assertNotIn("kvs", call("kv/range", body))
 

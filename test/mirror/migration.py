@@ -71,6 +71,12 @@ class Migration(MirrorCase):
         with self.assertRaisesRegex(psycopg2.Error, "compacted"):
             self.session.rows(query, watched, self.prefix + b"d")
 
+    def test_all_keys_beyond_the_limits_are_listed(self):
+        for key, value in (b"a" * 2049, b""), (b"b", bytes(1_600_000)), (b"c" * 3000, b""):
+            self.source.write(self.prefix + key, value)
+        pattern = r"(?s)^1 .*aaa\.\.\. has \d+ bytes.*b.? is too large.*ccc.*Delete the.*Raise"
+        self.assertRegex(self.cutover(), pattern)
+
     def test_long_or_retained_history_is_kept(self):
         self.fill()
         self.session.rows("SELECT store.compact(store.barrier())")

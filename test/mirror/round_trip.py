@@ -233,6 +233,20 @@ class RoundTrip(unittest.TestCase):
         self.assertRegex(self.storectl("snapshot", "restore", file, "--yes"), "^0 restored")
         self.use_store_and_return()
 
+    def check_second_cutover(self, *cutover):
+        """After a rollback, the source has lost a user and a role."""
+        self.assertRegex(self.storectl(*cutover), "^0 .*has been cut over")
+        root = Gateway(self.etcd.url, "root")
+        root("auth/user/delete", name="machine")
+        root("auth/role/delete", role="empty")
+        self.assertRegex(self.storectl(*cutover), "(?s)^1 .*not with the users that the source")
+        self.assertRegex(self.storectl("mirror", "--reopen", "--prefix=", "--yes"), "^0 ")
+        unconfirmed = self.storectl(*cutover)
+        self.assertRegex(unconfirmed, "(?s)^5 .*lacks: user machine, role empty, role prepared")
+        self.assertIn("machine", Gateway(self.urls[0], "root")("auth/user/list")["users"])
+        self.assertRegex(self.storectl(*cutover, "--yes"), "^0 verified")
+        self.expected = observe(self.etcd.url)
+
     def test_by_cutover(self):
         login = "--from-user=root", f"--from-password-file={self.directory}/password"
         command = ["storectl", "mirror", self.etcd.url, "--prefix=", *login]
@@ -246,11 +260,14 @@ class RoundTrip(unittest.TestCase):
                 root = Gateway(self.etcd.url, "root")
                 write_keys(root, self.rng, self.leases, 50)
                 self.expected, self.seen = observe(self.etcd.url), root.revision()
+                admin("auth/role/add", name="prepared")
                 result = self.storectl(*command[1:], "--cutover")
+                self.assertRegex(result, "keeps these, which the source lacks: role prepared")
                 self.assertRegex(result, "^0 verified .* 9 leases; copied 5 users and 4 roles")
                 self.assertEqual(mirror.wait(TIMEOUT), 0)
             finally:
                 mirror.kill()
+        self.check_second_cutover(*command[1:], "--cutover")
         self.assertLess(Gateway(self.urls[0], "root").revision(), self.seen + 3 * 10**9)
         self.use_store_and_return()
 

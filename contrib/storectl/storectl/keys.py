@@ -4,6 +4,7 @@
 NO_END = b"\0"
 # The prefix of the keys in which mirrors keep their state.
 MIRROR_RECORDS = b"store/mirror:"
+MAX_KEY_BYTES = 2048
 # Revisions that are skipped when keys move, because their source may have gone on.
 HEADROOM = 10**9
 

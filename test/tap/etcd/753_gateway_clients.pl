@@ -8,7 +8,7 @@ use StoreCluster;
 use Test::More;
 
 my ($node, $url) = start_store('store',
-	q{store.etcd_allowed_origins = 'https://console.example/, http://localhost:3000'});
+	q{store.etcd_allowed_origins = 'HTTPS://console.example:443/, http://localhost:3000'});
 local $ENV{ENDPOINT} = $url;
 run_python('etcd/gateway.py', qw(AroundTheRevision Clients Store));
 

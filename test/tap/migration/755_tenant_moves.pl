@@ -50,19 +50,63 @@ put_key($blue, a => '/blue/a', 2);
 succeeds([ @restore, '--yes', '--certs', $blue ], 'the tenant can now restore it');
 is(sql(a => 'SELECT cluster_id FROM store.status'), $id, 'without advancing again');
 
+# The tenant moves back.  Its key has the old value there, but an older version.
+put_key($blue, a => '/blue/a', 1) for 1, 2;
+succeeds([ qw(snapshot save), "$top/back", '--prefix=/blue/' ], 'save again');
+{
+	delete local $ENV{STORECTL_CERTS};
+	succeeds([ qw(snapshot restore --yes), "$top/back", '--prefix=/blue/', $dsn ], 'move back');
+}
+my $stamps = sql(a => "SELECT FROM store.barrier(); $STAMPS");
+is($source->safe_psql('postgres', $STAMPS), $stamps, 'the versions have moved too');
+
+# That store is now ahead, and has revisions with the numbers that another tenant's clients know.
+MirrorSuite::await_health($url);
+put_key($admin, a => '/red/a', 1);
+succeeds([ qw(snapshot save), "$top/red", '--prefix=/red/' ], 'another tenant');
+my @put = ('etcdctl', "--endpoints=$url", qw(put /mine 1 -w json));
+my $known = decode_json(RealEtcd::run(@put))->{header}{revision};
+RealEtcd::run(@put);
+{
+	delete local $ENV{STORECTL_CERTS};
+	my @red = (qw(snapshot restore --yes --prefix=/red/), "$top/red", $dsn);
+	succeeds([ @red, "--after-revision=$known" ], 'a move into a store that is ahead');
+}
+like((capture('etcdctl', "--endpoints=$url", 'get', '/red/', "--rev=$known"))[2],
+	qr/compacted/x, 'those revisions are refused');
+is($source->safe_psql('postgres', q{SELECT count(*) FROM store.key_history WHERE key = '/mine'}),
+	2, 'and the history stays in SQL');
+
+sub cut_over_into_store_that_is_ahead
+{
+	my ($etcd) = @_;
+	my ($used, $endpoint) = start_store('used');
+	my @etcdctl = ('etcdctl', "--endpoints=$endpoint");
+
+	delete local $ENV{STORECTL_CERTS};
+	RealEtcd::run(@etcdctl, qw(put /mine), $_) for 1 .. 6;
+	my $target = $used->connstr('postgres');
+	succeeds([ 'mirror', $etcd->url, qw(--prefix=/green/ --cutover --dsn), $target ],
+		'a cutover that needs no advance');
+	return like((capture(@etcdctl, qw(get /green/a --rev=4)))[2],
+		qr/compacted/x, "refuses the source's revisions too");
+}
+
 SKIP:
 {
 	skip 'needs etcd', 1 unless RealEtcd::is_installed();
 	my $etcd = RealEtcd->new;
 
 	$etcd->etcdctl('put', $_, 1) for qw(/green/a /green/a /other/a);
+	cut_over_into_store_that_is_ahead($etcd);
 	$etcd->etcdctl(qw(snapshot save), "$top/etcd.db");
 	$etcd->restore("$top/etcd.db", qw(--bump-revision 9000000000 --mark-compacted));
 	$etcd->etcdctl(qw(snapshot save), "$top/etcd.db");
 	my @green = (qw(snapshot restore --yes --prefix=/green/), "$top/etcd.db");
 	fails([ @green, '--allow-lower-revisions' ], 0, qr/revisions[ ]go[ ]back/x, "etcd's file");
 	is(sql(a => q{SELECT key, version, cluster_id FROM store.keys, store.status
-		WHERE key > '/c'}), '\x' . unpack('H*', '/green/a') . "|2|$id", 'gives one prefix');
+		WHERE key BETWEEN '/c' AND '/p'}),
+		'\x' . unpack('H*', '/green/a') . "|2|$id", 'gives one prefix');
 
 	succeeds([ qw(snapshot save --format etcd --prefix=/blue/ --certs), $blue, "$top/blue.db" ],
 		'a tenant leaves for etcd');

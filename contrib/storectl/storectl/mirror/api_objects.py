@@ -7,11 +7,11 @@ import secrets
 from collections.abc import Iterable
 from typing import Any, NamedTuple
 
+from storectl.keys import MAX_KEY_BYTES
 from storectl.kube.client import Object
 from storectl.kube.discovery import Resource
 from storectl.kube.redaction import REDACTED, redact_annotations
 
-MAX_KEY_BYTES = 2048
 MAX_DEPTH = 128  # STORE_MAX_DEPTH
 HEAD_BYTES = 160  # of a value; they include its stamp
 IDENTIFYING_FIELDS = ("name", "namespace", "uid", "resourceVersion", "creationTimestamp")

@@ -17,7 +17,7 @@ from storectl.access import replicated
 from storectl.backup.tenant.leases import Choice, kept_alive
 from storectl.database import Session
 from storectl.errors import CommandError
-from storectl.etcd import stamps
+from storectl.etcd import resumption, stamps
 from storectl.etcd.accounts import Accounts
 from storectl.etcd.calls import decode
 from storectl.etcd.client import Compacted, shown
@@ -43,7 +43,9 @@ class Cutover:
         self.listed: dict[bytes, Stored] = {}  # the source's keys, under the store's names
         self.outdated: set[bytes] = set()  # keys with a lower mod_revision than in the source
         self.is_exact = False  # keys keep their mod_revision
+        self.may_advance = False  # the user has confirmed that
         self.accounts = Accounts()
+        self.deletions: list[users.Request] = []  # of users and roles
         self.leases: dict[int, Choice] = {}  # the store's, by the source's ID
 
     def catch_up(self, feed: Feed, *, must_be_quiet: bool) -> int:
@@ -171,11 +173,12 @@ class Cutover:
                 revision = theirs.mod_revision if self.is_exact else expected
                 yield stamps.Stamps(key, theirs.create_revision, revision, theirs.version, expected)
 
-    def finish(self) -> None:
+    def finish(self, seen: int) -> None:
         """Carry everything but the values, and end the mirror."""
         # Keys can expire in the store from here on, so an interruption requires a relist.
         revision, self.target.state.revision = self.target.state.revision, 0
         self.target.commit()
+        users.submit(self.target, self.deletions)
         users.write(self.target, self.accounts)
         renewed: list[Choice] = []
         with kept_alive(Session(self.target.session.parameters), renewed):
@@ -184,11 +187,21 @@ class Cutover:
                 compaction.compact(self.target)
             stamps.apply(self.target, self.wanted_stamps())
             self.check_result()
+            resumption.forbid(self.target.session, self.target.key, seen)
             if self.target.state.gap:
                 self.target.close_gap()
-            rollback.note_source(self.target, self.listed)
+            rollback.note_source(self.target, self.listed, self.accounts)
             self.target.state.revision, self.target.state.phase = revision, "finished"
             self.target.commit()
+
+    def must_advance(self, revision: int) -> bool:
+        """Ask for the confirmation, but only once."""
+        if revisions.is_past(self.target, revision):
+            return False
+        if not self.may_advance:
+            revisions.confirm_advance(self.target, self.follower.options)
+            self.may_advance = True
+        return True
 
     def settle(self) -> int:
         """Make sure that the copy is final and its revisions are higher; return the source's."""
@@ -198,8 +211,7 @@ class Cutover:
             self.verify(revision)
             time.sleep(max(0, quiet_until - time.monotonic()))
             revision = self.catch_up(feed, must_be_quiet=True)
-            if not revisions.is_past(self.target, revision):
-                revisions.confirm_advance(self.target, self.follower.options)
+            if self.must_advance(revision):
                 revisions.advance(self.target, revision, self.follower.options)
             for key in sorted(self.outdated):
                 self.target.add([put(key, ignore_value=True)])
@@ -220,21 +232,23 @@ class Cutover:
 
     def prepare(self) -> None:
         """Whatever can refuse the cutover comes before it pauses the mirror."""
-        options, is_etcd = (
-            self.follower.options,
-            self.source.header(self.follower.prefix).cluster_id,
-        )
-        session = self.target.session
+        options, session = self.follower.options, self.target.session
+        header = self.source.header(self.follower.prefix)
         # Other roles may be unable to read the protocol version.
         if session.is_superuser() or not replicated.has_objects(session):
             replicated.require(session, "a cutover")
-        self.follower.prepare()
+        self.follower.check()
         self.is_exact = compaction.decide(self.target, options)
-        if is_etcd and not options.without_users:
-            if self.follower.prefix:
-                users.warn_of_left_out(self.source)
-            else:
-                self.accounts = users.read(self.source, self.target)
+        if users.are_copied(self.source, options):
+            self.accounts = users.read(self.source, self.target)
+            is_repeated = rollback.was_cut_over(self.target)
+            self.deletions = users.deletions(
+                self.target, self.accounts, options, is_repeated=is_repeated
+            )
+        elif header.cluster_id and not options.without_users:
+            users.warn_of_left_out(self.source)
+        self.follower.prepare_revisions()
+        self.must_advance(header.revision)
 
     def run(self) -> dict[str, int]:
         self.prepare()
@@ -245,7 +259,7 @@ class Cutover:
             except Compacted as error:
                 self.follower.require_relist(error)
                 revision = self.settle()
-            self.finish()
+            self.finish(revision)
         finally:
             self.release()
         return {

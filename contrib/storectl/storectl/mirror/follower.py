@@ -18,7 +18,7 @@ from storectl.etcd.messages import Message, delete, put
 from storectl.keys import MIRROR_RECORDS, prefix_end
 from storectl.mirror import comparison, revisions
 from storectl.mirror.feed import Feed
-from storectl.mirror.target import UNVERIFIED, Conflict, Target, size_of
+from storectl.mirror.target import UNVERIFIED, Conflict, Target, TooLarge, size_of
 from storectl.output import progress, warn
 
 BATCH_SECONDS = 0.05
@@ -97,6 +97,8 @@ class Follower:
 
     def require_keys(self) -> None:
         if self.source.first_key(self.prefix, prefix_end(self.prefix)) is None:
+            if not self.prefix:
+                raise CommandError(f"{self.source.url} has no keys")
             message = f"{self.source.url} has no keys with the prefix {shown(self.prefix)}"
             raise CommandError(message, "Set --prefix to the API server's --etcd-prefix.")
 
@@ -116,8 +118,10 @@ class Follower:
         ours, theirs = self.target.state.revision, self.source.header(self.prefix).revision
         return f"the source's revision went back from {ours} to {theirs}" if theirs < ours else None
 
-    def prepare(self) -> None:
-        self.source.warn_of_other_prefixes(self.prefix)
+    def check(self) -> None:
+        """Refuse a start before anything has changed."""
+        if self.prefix:
+            self.source.warn_of_other_prefixes(self.prefix)
         self.require_keys()
         if not self.target.value:
             self.target.check_unused()
@@ -125,6 +129,8 @@ class Follower:
             self.check_source()
             if self.options.cutover and (message := self.regression()):
                 raise CommandError(message, "Add --relist to overwrite the store's copy.")
+
+    def prepare_revisions(self) -> None:
         revisions.prepare(self.target, self.source.header(self.prefix).revision, self.options)
 
     def claim(self, phase: str) -> None:
@@ -166,14 +172,21 @@ class Follower:
         self.target.commit()
         self.require_keys()
         stored, written = self.target.contents(), 0
+        excesses: list[TooLarge] = []
         revision = self.source.header(self.prefix).revision
         progress(f"copying {shown(self.prefix)} at revision {revision}")
         for kv in self.source.scan(self.prefix, revision):
             key = self.rename(kv.key)
             old = stored.pop(key, None)
             if old is None or old.lease or old.digest != hashlib.sha256(kv.value).digest():
-                self.target.add([put(key, value=kv.value)])
-                written += 1
+                try:
+                    self.target.add([put(key, value=kv.value)])
+                    written += 1
+                except TooLarge as error:
+                    excesses.append(error)
+        if excesses:
+            hints = dict.fromkeys(str(error.hint) for error in excesses)
+            raise CommandError("\n".join(map(str, excesses)), " ".join(hints))
         for key in stored:
             self.target.add([delete(key)])
         self.target.state.revision = revision
@@ -277,7 +290,8 @@ class Follower:
                     if self.has_started:
                         self.resume()
                     else:
-                        self.prepare()
+                        self.check()
+                        self.prepare_revisions()
                         self.claim("following")
                     problem = None
                     self.follow()

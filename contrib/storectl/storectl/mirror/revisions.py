@@ -22,7 +22,7 @@ IS_UNUSED = """
 
 
 def is_past(target: Target, revision: int) -> bool:
-    """Tell whether a watch from a revision of the source would miss nothing, or be refused."""
+    """Tell whether a revision of the source precedes the whole copy, or is compacted."""
     if target.first_revision > revision:
         return True
     if target.call("KV/Range", key=target.key).header.revision > revision:

@@ -10,12 +10,14 @@ from argparse import Namespace
 from collections.abc import Mapping
 
 from storectl.errors import CommandError
+from storectl.etcd.accounts import Accounts
 from storectl.etcd.client import shown
+from storectl.mirror import users
 from storectl.mirror.follower import Follower
 from storectl.mirror.target import Stored, Target
 from storectl.output import confirm
 
-NOTE = b"cutover"
+NOTE, USERS_NOTE = b"cutover", b"users"
 
 
 def fingerprint(keys: Mapping[bytes, Stored]) -> bytes:
@@ -27,8 +29,14 @@ def fingerprint(keys: Mapping[bytes, Stored]) -> bytes:
     return total.hexdigest().encode()
 
 
-def note_source(target: Target, listed: Mapping[bytes, Stored]) -> None:
+def note_source(target: Target, listed: Mapping[bytes, Stored], accounts: Accounts) -> None:
     target.add_note(NOTE, fingerprint(listed))
+    if not target.prefix:
+        target.add_note(USERS_NOTE, users.fingerprint(accounts))
+
+
+def was_cut_over(target: Target) -> bool:
+    return bool(target.read_note(NOTE))
 
 
 def require_unchanged_source(follower: Follower) -> None:
@@ -40,13 +48,16 @@ def require_unchanged_source(follower: Follower) -> None:
     # Release 0.2 left no note.
     expected = target.read_note(NOTE) or fingerprint(target.contents())
     is_written = any(key.mod_revision > target.state.revision for key in listed.values())
+    before = f"{shown(target.prefix)} was cut over before"
+    hint = (
+        "If the clients went back to the source, run storectl mirror --reopen with the same"
+        " --prefix or --origin, and repeat the cutover. That discards the store's own changes."
+    )
     if is_written or fingerprint(listed) != expected:
-        message = f"{shown(target.prefix)} was cut over before, and the source has changed since"
-        hint = (
-            "If the clients went back to the source, run storectl mirror --reopen with the same"
-            " --prefix or --origin, and repeat the cutover. That discards the store's own changes."
-        )
-        raise CommandError(message, hint)
+        raise CommandError(f"{before}, and the source has changed since", hint)
+    if users.are_copied(follower.source, follower.options):
+        if users.fingerprint(users.of_source(follower.source)) != target.read_note(USERS_NOTE):
+            raise CommandError(f"{before}, but not with the users that the source has now", hint)
 
 
 def reopen(target: Target, options: Namespace) -> None:

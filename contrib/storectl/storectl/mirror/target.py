@@ -20,7 +20,7 @@ from storectl.errors import CommandError
 from storectl.etcd.calls import EtcdCalls, await_deletion, decode
 from storectl.etcd.client import shown
 from storectl.etcd.messages import COMPARE_VALUE, Message, delete, pb, put
-from storectl.keys import MIRROR_RECORDS, NO_END, prefix_end
+from storectl.keys import MAX_KEY_BYTES, MIRROR_RECORDS, NO_END, prefix_end
 
 BATCH_OPS = 120
 FLUSH_BYTES = 2_000_000
@@ -34,6 +34,10 @@ COPY = """FROM store.keys WHERE key >= %(start)s AND (key < %(end)s OR %(end)s I
 
 class Conflict(CommandError):
     """Another process has written the checkpoint."""
+
+
+class TooLarge(CommandError):
+    """An operation is beyond the store's limits, and was not queued."""
 
 
 @dataclass
@@ -172,7 +176,12 @@ class Target(EtcdCalls):
         by_key, size = {key_of(op): op for op in ops}, size_of(ops)
         if not self.fits(len(ops), size):
             message = f"{shown(key_of(ops[0]))} is too large for the store: {size} bytes"
-            raise CommandError(message, "Raise store.etcd_max_request_bytes.")
+            raise TooLarge(message, "Raise store.etcd_max_request_bytes.")
+        for key, op in by_key.items():
+            if len(key) > MAX_KEY_BYTES and op.HasField("put"):
+                message = f"key {shown(key[:200])}... has {len(key)} bytes"
+                hint = f"Delete the source's keys of over {MAX_KEY_BYTES} bytes, and add --relist."
+                raise TooLarge(message, hint)
         count = len(self.batch) + len(ops)
         has_room = count <= BATCH_OPS and self.fits(count, self.batch_bytes + size)
         if self.batch and not (has_room and self.batch.keys().isdisjoint(by_key)):

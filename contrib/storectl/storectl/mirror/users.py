@@ -4,8 +4,10 @@ The Auth API does not return password hashes, so they are read from a snapshot o
 """
 
 import base64
+import hashlib
 import secrets
 import tempfile
+from argparse import Namespace
 from collections.abc import Iterator
 from contextlib import suppress
 from itertools import chain
@@ -18,7 +20,7 @@ from storectl.etcd.accounts import ROOT, Accounts, User
 from storectl.etcd.calls import EtcdCalls, decode
 from storectl.etcd.client import Etcd, shown
 from storectl.etcd.messages import classes_of
-from storectl.output import warn, with_progress
+from storectl.output import confirm, warn, with_progress
 
 STORED = "SELECT convert_to(section, 'UTF8') AS s, name, value FROM store.cluster_data"
 SKIP = "To migrate only keys and leases, use --without-users."
@@ -50,15 +52,28 @@ def download(source: Etcd) -> Accounts:
             return Accounts.of_records(reader.cluster_data())
 
 
-def read(source: Etcd, target: EtcdCalls) -> Accounts:
-    """Fail now if the users could not be copied later."""
+def are_copied(source: Etcd, options: Namespace) -> bool:
+    """Users belong to no prefix, and kine has none."""
+    return not (options.prefix or options.without_users) and source.header(b"").cluster_id != 0
+
+
+def fingerprint(accounts: Accounts) -> bytes:
+    return hashlib.sha256(repr(sorted(accounts.records())).encode()).hexdigest().encode()
+
+
+def of_source(source: Etcd) -> Accounts:
     try:
-        accounts = download(source) if count(source) else Accounts()
+        return download(source) if count(source) else Accounts()
     except CommandError as error:
         if error.code == Exit.UNAVAILABLE:
             raise
         hint = f"Use --from-user with a user that has the role root. {SKIP}"
         raise CommandError(f"could not read the users of the source: {error}", hint) from None
+
+
+def read(source: Etcd, target: EtcdCalls) -> Accounts:
+    """Fail now if the users could not be copied later."""
+    accounts = of_source(source)
     if excesses := list(accounts.excesses()):
         raise CommandError("\n".join(["beyond the store's limits:", *excesses]), SKIP)
     if (accounts.users or accounts.roles) and not target.session.is_superuser():
@@ -76,6 +91,36 @@ def stored(target: EtcdCalls) -> Accounts:
     return Accounts.of_records(
         (bytes(row["s"]), bytes(row["name"]), bytes(row["value"])) for row in rows
     )
+
+
+def deletions(
+    target: EtcdCalls, theirs: Accounts, options: Namespace, *, is_repeated: bool
+) -> list[Request]:
+    """Decide about the users and roles that only the store has.
+
+    Before the first cutover, they were made for the store.  Later, the source may have lost them.
+    """
+    if not target.session.is_superuser():
+        if is_repeated:
+            warn(
+                "users that the source has deleted stay in the store, unless a superuser cuts over"
+            )
+        return []
+    ours = stored(target)
+    surplus = [("User", name) for name in sorted(ours.users.keys() - theirs.users.keys())]
+    surplus += [("Role", name) for name in sorted(ours.roles.keys() - theirs.roles.keys())]
+    # While authentication is enabled, root cannot be deleted.
+    doomed = [each for each in surplus if is_repeated and not (ours.is_enabled and each[1] == ROOT)]
+
+    def listing(entries: list[tuple[str, bytes]]) -> str:
+        return ", ".join(f"{kind.lower()} {shown(name)}" for kind, name in entries)
+
+    if kept := [each for each in surplus if each not in doomed]:
+        warn(f"the store keeps these, which the source lacks: {listing(kept)}")
+    if doomed:
+        warn(f"the source lacks: {listing(doomed)}")
+        confirm(options, "This deletes those users and roles from the store.")
+    return [(f"{kind}Delete", {"name": name}) for kind, name in doomed]
 
 
 def is_same(ours: User | None, theirs: User) -> bool:
@@ -115,14 +160,18 @@ def changes(ours: Accounts, theirs: Accounts) -> Iterator[Request]:
         yield "AuthEnable", {}
 
 
-def write(target: EtcdCalls, accounts: Accounts) -> None:
-    """Make the changes one at a time, because each depends on those before it.  Then verify."""
-    if not (accounts.users or accounts.roles):
-        return
-    for name, fields in list(changes(stored(target), accounts)):
+def submit(target: EtcdCalls, requests: list[Request]) -> None:
+    """Make the changes one at a time, because each depends on those before it."""
+    for name, fields in requests:
         method = f"Auth/{name}"
         (answer,) = target.submit(method, [classes_of(method)[0](**fields).SerializeToString()])
         decode(method, answer)
+
+
+def write(target: EtcdCalls, accounts: Accounts) -> None:
+    if not (accounts.users or accounts.roles):
+        return
+    submit(target, list(changes(stored(target), accounts)))
     if left := next(changes(stored(target), accounts), None):
         message = f"the users and roles changed during the cutover; {left[0]} is still due"
         raise CommandError(message, "Repeat the command.")

@@ -25,9 +25,9 @@ from storectl.errors import CommandError
 from storectl.etcd.accounts import Accounts, make_role, make_user
 from storectl.etcd.client import shown
 from storectl.etcd.messages import pb
+from storectl.keys import MAX_KEY_BYTES
 from storectl.output import progress, warn, with_progress
 
-MAX_KEY_BYTES = 2048
 MAX_VALUE_BYTES = 10 * 1024 * 1024  # the highest store.etcd_max_request_bytes
 MAX_LEASES = 786_432
 MAX_REVISION = 2**62 - 1

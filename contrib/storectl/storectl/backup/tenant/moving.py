@@ -13,17 +13,23 @@ from storectl.backup.snapshot_file import SnapshotFile
 from storectl.backup.tenant import sources
 from storectl.cluster import advancing
 from storectl.database import Session
-from storectl.etcd import stamps
+from storectl.etcd import resumption, stamps
 from storectl.etcd.calls import EtcdCalls
 from storectl.keys import HEADROOM, prefix_end
 from storectl.output import warn
 
-NEW_KEYS = "SELECT key, mod_revision FROM store.keys WHERE key >= %s AND key < %s AND version = 1"
+STAMPS = """
+    SELECT key, version, create_revision, mod_revision FROM store.keys WHERE key >= %s AND key < %s
+"""
+
+
+def seen_revision(file: SnapshotFile, options: Namespace) -> int:
+    return max(file.revision if options.file else 0, options.after_revision or 0)
 
 
 def revision_to_pass(session: Session, file: SnapshotFile, options: Namespace) -> int | None:
     """Return the revision past which the store must first advance, if there is one."""
-    seen = max(file.revision if options.file else 0, options.after_revision or 0)
+    seen = seen_revision(file, options)
     if sources.check_readable(session, options.prefix) >= seen:
         return None
     # The snapshot of a whole store has the index of its log, which can be past the last change.
@@ -41,15 +47,44 @@ def revision_to_pass(session: Session, file: SnapshotFile, options: Namespace) -
     return seen + HEADROOM
 
 
-def earlier_stamps(session: Session, file: SnapshotFile, prefix: bytes) -> Iterator[stamps.Stamps]:
-    """A key that the restore has created is at version 1, also after an interruption."""
-    rows = session.rows(NEW_KEYS, prefix, prefix_end(prefix))
-    created = {bytes(row["key"]): row["mod_revision"] for row in rows}
-    for key in (record for record in formats.read(file, prefix) if isinstance(record, Key)):
-        if 0 < key.create_revision <= (revision := created.get(key.key, 0)) and key.version > 0:
+def stamps_of(session: Session, prefix: bytes) -> dict[bytes, tuple[int, int, int]]:
+    with session.connection.cursor() as cursor:
+        cursor.execute(STAMPS, (prefix, prefix_end(prefix)))
+        return {
+            bytes(key): (version, created, modified) for key, version, created, modified in cursor
+        }
+
+
+def keys_of(file: SnapshotFile, prefix: bytes) -> Iterator[Key]:
+    return (record for record in formats.read(file, prefix) if isinstance(record, Key))
+
+
+def outdated_keys(session: Session, file: SnapshotFile, prefix: bytes) -> set[bytes]:
+    """An equal value is not enough: the key may have been changed and changed back elsewhere."""
+    if not replicated.has_objects(session):
+        return set()
+    live = stamps_of(session, prefix)
+    return {
+        key.key
+        for key in keys_of(file, prefix)
+        if (ours := live.get(key.key))
+        and (ours[:2] != (key.version, key.create_revision) or ours[2] < key.mod_revision)
+    }
+
+
+def earlier_stamps(
+    session: Session, file: SnapshotFile, prefix: bytes, written: set[bytes]
+) -> Iterator[stamps.Stamps]:
+    live = stamps_of(session, prefix)
+    for key in keys_of(file, prefix):
+        revision = live[key.key][2] if key.key in written and key.key in live else 0
+        if 0 < key.create_revision <= revision and key.version > 0:
             yield stamps.Stamps(key.key, key.create_revision, revision, key.version, revision)
 
 
-def keep_versions(session: Session, file: SnapshotFile, prefix: bytes) -> None:
+def finish(session: Session, file: SnapshotFile, options: Namespace, written: set[bytes]) -> None:
+    """Restore the versions, and refuse the other store's revisions."""
     if replicated.has_objects(session):
-        stamps.apply(EtcdCalls(Session(session.parameters)), earlier_stamps(session, file, prefix))
+        calls = EtcdCalls(Session(session.parameters))
+        stamps.apply(calls, earlier_stamps(session, file, options.prefix, written))
+    resumption.forbid(session, options.prefix, seen_revision(file, options))

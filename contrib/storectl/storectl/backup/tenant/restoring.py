@@ -58,6 +58,7 @@ class Plan:
     live: dict[bytes, State]
     choices: list[leases.Choice] = field(default_factory=list)
     skipped: set[bytes] = field(default_factory=set)  # their lease has ended; they stay as they are
+    outdated: set[bytes] = field(default_factory=set)  # in version or revisions
 
     def __post_init__(self) -> None:
         for key in self.skipped:
@@ -68,7 +69,8 @@ class Plan:
             return "delete"
         if key not in self.live:
             return "create"
-        return "keep" if self.wanted[key] == self.live[key] else "replace"
+        is_same = self.wanted[key] == self.live[key] and key not in self.outdated
+        return "keep" if is_same else "replace"
 
     def actions(self) -> Iterator[tuple[bytes, str]]:
         return ((key, self.action(key)) for key in sorted(self.wanted.keys() | self.live.keys()))
@@ -112,7 +114,9 @@ def make_plan(session: Session, file: SnapshotFile, scope: Scope) -> Plan:
     }
     if skipped := wanted.keys() - kept.keys():
         progress(f"skipping {len(skipped)} keys whose leases have ended")
-    return Plan(kept, live, [*filter(None, choices.values())], skipped)
+    is_move = is_foreign(session, file)
+    outdated = moving.outdated_keys(session, file, scope.prefix) if is_move else set()
+    return Plan(kept, live, [*filter(None, choices.values())], skipped, outdated)
 
 
 def describe(plan: Plan, prefix: bytes) -> str:
@@ -358,6 +362,7 @@ def run(options: Namespace) -> Exit:
                 check_result(session, plan, scope)
             on_success.close()
         if is_foreign(session, file):
-            moving.keep_versions(session, file, prefix)
+            written = {key for key in plan.wanted if plan.action(key) != "keep"}
+            moving.finish(session, file, options, written)
     report(options, result, conclusion(plan, scope, file.revision))
     return Exit.OK
