@@ -12,6 +12,7 @@ import socket
 import struct
 import subprocess
 import unittest
+import uuid
 from contextlib import closing
 from http.client import HTTPConnection
 from urllib.parse import urlsplit
@@ -95,17 +96,18 @@ class AroundTheRevision(unittest.TestCase):
     """After a restore or a cutover.  These come first, because the others write."""
 
     def test_current_revision_can_be_read_and_watched(self):
-        key = b64("around")
+        name = f"around/{uuid.uuid4()}"  # an existing key would prove that it has not changed
+        key = b64(name)
         now = int(call("kv/range", f'{{"key": "{key}"}}')["header"]["revision"])
         self.assertLess(now, 10**14)
         self.assertNotIn("code", call("kv/range", f'{{"key": "{key}", "revision": {now}}}'))
         future = call("kv/range", f'{{"key": "{key}", "revision": {now + 1}}}')
         self.assertIn("future revision", future["message"])
-        watches = [request("/v3/watch", watch_body("around", now + n)) for n in (0, 1, 10**6)]
+        watches = [request("/v3/watch", watch_body(name, now + n)) for n in (0, 1, 10**6)]
         for watch in watches:
             self.addCleanup(watch.close)
             self.assertTrue(json.loads(watch.readline())["result"]["created"])
-        revision = put("around")
+        revision = put(name)
         for watch in watches[:2]:
             (event,) = json.loads(watch.readline())["result"]["events"]
             self.assertEqual(int(event["kv"]["mod_revision"]), revision)

@@ -246,6 +246,8 @@ my @calls = (
 	q{SELECT store.patch('Pod', 'a', '{}', 'n', 'v1', 'merge', NULL, 'operator', NULL, false,
 		'status')},
 	q{SELECT store.restore_snapshot('none')},
+	q{SELECT store_internal.restore_snapshot('none', true, 0)},
+	'SELECT store_internal.advance_revisions(-1)',
 	'SELECT store.barrier(), store.wait_for(2), store.compact(2)',
 	q{SELECT store.grant_read('owner'), store.grant_write('owner', 'apps', 'Deployment', ''),
 		store.grant_read('owner', kind => 'Pod', origin => '/registry/'),
