@@ -85,7 +85,7 @@ class Operation:
             return f'Start "{self.founder}", which knows how far it got.'
         return {
             "restore": "Repeat storectl snapshot restore with the same file.",
-            "cutover": "Repeat the same storectl mirror command, or prefix restore, as a superuser.",
+            "cutover": "Repeat the same storectl mirror or prefix restore as a superuser.",
             "recovery": 'Finish it with "storectl recover".',
         }[self.kind]
 
