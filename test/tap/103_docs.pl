@@ -202,6 +202,12 @@ for my $document (@documents)
 	local $ENV{NSS_WRAPPER_HOSTS} = "$folder/hosts";
 	append_to_file($ENV{NSS_WRAPPER_HOSTS},
 		join('', map { "$network.$subnet." . ($_ + 1) . " $hosts[$_]\n" } 0 .. $#hosts));
+
+	# nss_wrapper reads that file at the first lookup, without a lock, and storectl has threads.
+	local $ENV{PYTHONPATH} = PostgreSQL::Test::Utils::tempdir();
+	append_to_file("$ENV{PYTHONPATH}/sitecustomize.py",
+		"import socket\nsocket.getaddrinfo('a', None)\n");
+
 	append_to_file($script, join '', "exec </dev/null >'$log' 2>&1\n",
 		". $top/test/tap/lib/docs.sh\n", map { shell_of(@$_) } @run);
 
