@@ -25,7 +25,9 @@ from storectl.mirror import cutover, feed
 from storectl.mirror.follower import Follower
 from storectl.mirror.target import Checkpoint, Conflict, Target
 
-NO_STORE = {name: MagicMock() for name in ("Session", "kept_alive", "stamps", "compaction")}
+NO_STORE = {
+    name: MagicMock() for name in ("Session", "kept_alive", "stamps", "compaction", "resumption")
+}
 
 
 def kine_follower():
@@ -123,7 +125,7 @@ class Guards(unittest.TestCase):
             job.listed, job.is_exact = listed, is_exact
             job.leases = {7: cutover.Choice(7, 60, exists=True)}
             with patch.multiple(cutover, **NO_STORE), patch.object(job, "carry_leases"):
-                job.finish()
+                job.finish(9)
             return job.target.state.phase
 
         self.assertEqual(finish(listed), "finished")
@@ -210,7 +212,7 @@ class Guards(unittest.TestCase):
         step = cutover.Cutover(follower)
         step.leased = {b"/r/a": 7}
         with patch.multiple(cutover, **NO_STORE):
-            self.assertRaises(KeyboardInterrupt, step.finish)
+            self.assertRaises(KeyboardInterrupt, step.finish, 9)
         self.assertEqual(follower.target.state.revision, 0)
 
     def test_rewriting_settings_keeps_every_include(self):
