@@ -43,7 +43,6 @@ class Cutover:
         self.listed: dict[bytes, Stored] = {}  # the source's keys, under the store's names
         self.outdated: set[bytes] = set()  # keys with a lower mod_revision than in the source
         self.is_exact = False  # keys keep their mod_revision
-        self.may_advance = False  # the user has confirmed that
         self.accounts = Accounts()
         self.deletions: list[users.Request] = []  # of users and roles
         self.leases: dict[int, Choice] = {}  # the store's, by the source's ID
@@ -194,15 +193,6 @@ class Cutover:
             self.target.state.revision, self.target.state.phase = revision, "finished"
             self.target.commit()
 
-    def must_advance(self, revision: int) -> bool:
-        """Ask for the confirmation, but only once."""
-        if revisions.is_past(self.target, revision):
-            return False
-        if not self.may_advance:
-            revisions.confirm_advance(self.target, self.follower.options)
-            self.may_advance = True
-        return True
-
     def settle(self) -> int:
         """Make sure that the copy is final and its revisions are higher; return the source's."""
         with self.follower.watch() as feed:
@@ -211,7 +201,8 @@ class Cutover:
             self.verify(revision)
             time.sleep(max(0, quiet_until - time.monotonic()))
             revision = self.catch_up(feed, must_be_quiet=True)
-            if self.must_advance(revision):
+            if not revisions.is_past(self.target, revision):
+                revisions.confirm_advance(self.target, self.follower.options)
                 revisions.advance(self.target, revision, self.follower.options)
             for key in sorted(self.outdated):
                 self.target.add([put(key, ignore_value=True)])
@@ -248,7 +239,6 @@ class Cutover:
         elif header.cluster_id and not options.without_users:
             users.warn_of_left_out(self.source)
         self.follower.prepare_revisions()
-        self.must_advance(header.revision)
 
     def run(self) -> dict[str, int]:
         self.prepare()
