@@ -40,7 +40,7 @@ sql(q{SELECT put('/registry/' || i % 4, 'x') FROM generate_series(1, 200) AS i},
 # Advancing the revisions founds a new cluster.
 refuses(\&history, [ @cutover, '--advance-revisions' ], 5, qr/rebuilds/, '--advance-revisions');
 refuses(\&history, [ @cutover, qw(--advance-revisions -y --dsn=user=copier) ],
-	1, qr/requires a superuser/, 'a role that could not finish advancing');
+	1, qr/revisions requires a superuser/, 'a role that could not finish advancing');
 refuses(\&history, [@cutover], 5, qr/rebuilds/, 'a store with resources');
 is(phase(), 'following', 'a failed cutover releases the mirror');
 
