@@ -47,13 +47,14 @@ LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
+	own oid := to_regrole(quote_ident(role));
+	held oid[] := ARRAY(SELECT roleid FROM pg_auth_members WHERE member = own);
 	g record;
 BEGIN
 	FOR g IN
-		SELECT name, profiles, access = ANY (kinds) AS is_wanted, r.oid, EXISTS (
-			SELECT FROM pg_auth_members
-			WHERE (roleid, member) = (r.oid, to_regrole(quote_ident(role)))) AS is_held
-		FROM store_internal.access_groups LEFT JOIN pg_roles AS r ON rolname = name
+		SELECT name, profiles, access = ANY (kinds) AS is_wanted, oid,
+			(oid = ANY (held)) IS TRUE AS is_held
+		FROM store_internal.access_groups, CAST(to_regrole(name) AS oid) AS oid
 	LOOP
 		CONTINUE WHEN g.is_wanted = g.is_held;
 		IF g.oid IS NULL THEN
@@ -107,8 +108,9 @@ LANGUAGE plpgsql VOLATILE
 SET search_path = pg_catalog, pg_temp
 AS $$
 DECLARE
+	existing oid := to_regrole(quote_ident(role));
 	own text := (SELECT ltrim(mark, '-') FROM store_internal.marked_roles
-		WHERE oid = to_regrole(quote_ident(role)) AND mark <> 'group');
+		WHERE oid = existing AND mark <> 'group');
 BEGIN
 	IF own IS NOT NULL AND own IS DISTINCT FROM id THEN
 		PERFORM store_internal.retire_role(role, own, login IS NOT NULL);

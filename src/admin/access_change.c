@@ -20,7 +20,6 @@
 #include "ipc/logins.h"
 #include "miscadmin.h"
 #include "storage/key_request.h"
-#include "storage/latch.h"
 #include "utils/inval.h"
 #include "utils/snapmgr.h"
 
@@ -29,8 +28,6 @@ STORE_FUNCTION(store_await_access);
 #define MAX_ROLES			10000
 #define MAX_REVOKED_KEYS	100000
 #define MAX_RECORD_KB		256
-
-#define WORKER_POLL_MS		1
 
 void
 access_change_check(const char *function)
@@ -115,22 +112,11 @@ submit(AccessChange *change)
 static void
 await_worker(AccessScope scope)
 {
-	uint64		request = access_worker_request(scope);
-	uint64		deadline = monotonic_ms() + store_request_timeout;
-
-	while (access_worker_served() < request)
-	{
-		if (monotonic_ms() >= deadline)
-		{
-			ereport(WARNING,
-					(errmsg("the roles of this server do not reflect the change yet"),
-					 errdetail("The change is committed. The access worker has not finished."),
-					 errhint("See store.problems.")));
-			return;
-		}
-		ResetLatch(MyLatch);
-		(void) latch_sleep(monotonic_ms() + WORKER_POLL_MS);
-	}
+	if (!access_worker_await(access_worker_request(scope), monotonic_ms() + store_request_timeout))
+		ereport(WARNING,
+				(errmsg("the roles of this server do not reflect the change yet"),
+				 errdetail("The change is committed. The access worker has not finished."),
+				 errhint("See store.problems.")));
 	AcceptInvalidationMessages();
 }
 

@@ -10,6 +10,7 @@
 #include "ipc/logins.h"
 
 #include "catalog/pg_authid.h"
+#include "common/clock.h"
 #include "common/compat.h"
 #include "common/hashfn.h"
 #include "ipc/node_status.h"
@@ -23,6 +24,7 @@ typedef struct Requests
 {
 	pg_atomic_uint64 requested;
 	pg_atomic_uint64 served;
+	ConditionVariable pass_ended;
 	AccessScope scope;			/* protected by the lock of the logins */
 } Requests;
 
@@ -38,10 +40,17 @@ const SharedMemory logins_memory = {
 	.lock = &lock
 };
 
+static void
+init_requests(void)
+{
+	ConditionVariableInit(&requests->pass_ended);
+}
+
 const SharedMemory access_requests_memory = {
 	.name = "store access requests",
 	.address = (void **) &requests,
-	.size = sizeof(Requests)
+	.size = sizeof(Requests),
+	.init = init_requests
 };
 
 static void
@@ -155,4 +164,16 @@ void
 access_worker_set_served(uint64 request)
 {
 	pg_atomic_write_u64(&requests->served, request);
+	ConditionVariableBroadcast(&requests->pass_ended);
+}
+
+bool
+access_worker_await(uint64 request, uint64 deadline)
+{
+	bool		is_in_time = true;
+
+	while (is_in_time && access_worker_served() < request)
+		is_in_time = condition_sleep(&requests->pass_ended, deadline);
+	ConditionVariableCancelSleep();
+	return is_in_time;
 }

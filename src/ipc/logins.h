@@ -68,4 +68,7 @@ extern uint64 access_worker_requested(void);
 extern uint64 access_worker_served(void);
 extern void access_worker_set_served(uint64 request);
 
+/* Wait until a pass has served the request.  Returns false if the deadline comes first. */
+extern bool access_worker_await(uint64 request, uint64 deadline);
+
 #endif							/* STORE_LOGINS_H */

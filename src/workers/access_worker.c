@@ -72,6 +72,7 @@ typedef struct RoleState
 	char		name[NAMEDATALEN];
 	const RoleRecord *record;	/* NULL: the cluster has no such role */
 	uint32		groups;			/* that it is in here, as bits */
+	bool		has_its_login;	/* so at most the groups of its grants differ */
 } RoleState;
 
 extern PGDLLEXPORT void store_access_main(Datum arg);
@@ -174,7 +175,7 @@ enter_members(HTAB *roles, int group)
 }
 
 static bool
-is_in_step(const RoleState *role, uint32 login_groups)
+has_its_login(const RoleState *role, uint32 login_groups)
 {
 	const RoleRecord *record = role->record;
 	Oid			oid = get_role_oid(role->name, true);
@@ -182,14 +183,12 @@ is_in_step(const RoleState *role, uint32 login_groups)
 	int			login_group;
 
 	if (record == NULL)
-		return (mark == NULL || strcmp(mark, GROUP_MARK) == 0) &&
-			(role->groups & GRANT_GROUPS) == 0;
+		return mark == NULL || strcmp(mark, GROUP_MARK) == 0;
 	if (record->login == ROLE_OF_HOST)
-		return OidIsValid(oid) && mark == NULL &&
-			(role->groups & GRANT_GROUPS) == role_grant_kinds(record);
+		return OidIsValid(oid) && mark == NULL;
 	login_group = record->login == ROLE_BY_PASSWORD ? GROUP_OF_PASSWORDS : GROUP_OF_CERTIFICATES;
 	return mark != NULL && strcmp(mark, record->id) == 0 &&
-		role->groups == (role_grant_kinds(record) | (login_groups & (1 << login_group))) &&
+		(role->groups & ~GRANT_GROUPS) == (login_groups & (1 << login_group)) &&
 		login_password_of(role->name) == login_password_hash(record->verifier);
 }
 
@@ -255,7 +254,12 @@ find_differences(const AccessScope *scope)
 	hash_seq_init(&scan, roles);
 	while ((role = hash_seq_search(&scan)) != NULL)
 	{
-		if (role->name[0] != '\0' && !is_in_step(role, login_groups))
+		uint32		kinds = role->record != NULL ? role_grant_kinds(role->record) : 0;
+
+		if (role->name[0] == '\0')
+			continue;
+		role->has_its_login = has_its_login(role, login_groups);
+		if (!role->has_its_login || (role->groups & GRANT_GROUPS) != kinds)
 			differing = lappend(differing, role);
 	}
 	return differing;
@@ -347,7 +351,7 @@ try_correcting(const RoleState *role)
 
 	PG_TRY();
 	{
-		for (int step = 0; step < 2; step++)
+		for (int step = 0; step < (role->has_its_login ? 1 : 2); step++)
 		{
 			worker_begin("correcting a role");
 			(void) set_config_option("lock_timeout", LOCK_TIMEOUT, PGC_SUSET, PGC_S_OVERRIDE,
