@@ -39,6 +39,13 @@ bytes_from_string(const char *string)
 	return (Bytes) {string, string ? strlen(string) : 0};
 }
 
+/* Return a palloc'd copy with a terminator. */
+static inline char *
+bytes_to_string(Bytes bytes)
+{
+	return pnstrdup(bytes.data, bytes.length);
+}
+
 /* Borrow a bytea or text, detoasting it in the current memory context if necessary. */
 static inline Bytes
 bytes_from_datum(Datum value)

@@ -51,12 +51,6 @@ current_snapshot(EtcdCall *call)
 	return call->view->snapshot;
 }
 
-static char *
-to_string(Bytes bytes)
-{
-	return pnstrdup(bytes.data, bytes.length);
-}
-
 /* ------------------------------------------------------------------------
  * Logins
  * ------------------------------------------------------------------------
@@ -74,7 +68,7 @@ const EtcdError *
 etcd_login(EtcdCall *call, StringInfo buf)
 {
 	const AuthRequest *request = &call->decoded.auth;
-	const char *name = to_string(request->name);
+	const char *name = bytes_to_string(request->name);
 	Snapshot	snapshot = current_snapshot(call);
 	bool		is_required = client_auth_is_required(snapshot);
 	bool		in_advance = request->extra.length > 0;
@@ -111,7 +105,7 @@ const EtcdError *
 etcd_authenticate(EtcdCall *call, StringInfo buf)
 {
 	response_bytes(buf, PB_AUTHENTICATE_TOKEN,
-				   bytes_from_string(token_issue_for_role(to_string(call->decoded.auth.name))));
+				   bytes_from_string(token_issue_for_role(bytes_to_string(call->decoded.auth.name))));
 	return NULL;
 }
 

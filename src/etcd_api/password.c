@@ -32,17 +32,11 @@
 #define MIN_COST			4
 #define MAX_COST			14
 
-static char *
-to_string(Bytes bytes)
-{
-	return pnstrdup(bytes.data, bytes.length);
-}
-
 /* Return the cost of a bcrypt hash, or 0 for anything else. */
 static int
 bcrypt_cost(Bytes verifier)
 {
-	const char *text = to_string(verifier);
+	const char *text = bytes_to_string(verifier);
 	int			cost;
 
 	if (verifier.length != BCRYPT_LENGTH || strlen(text) != BCRYPT_LENGTH ||
@@ -84,7 +78,7 @@ make_bcrypt(Bytes password, int cost)
 static char *
 tag_password(Bytes password)
 {
-	return psprintf("etcd:%s", to_string(password));
+	return psprintf("etcd:%s", bytes_to_string(password));
 }
 
 int
@@ -125,7 +119,7 @@ password_matches(Bytes password, Bytes verifier, int usual_cost)
 		return false;
 	}
 	if (bcrypt_cost(verifier) == 0)
-		return plain_crypt_verify("", to_string(verifier), tag_password(password),
+		return plain_crypt_verify("", bytes_to_string(verifier), tag_password(password),
 								  &detail) == STATUS_OK;
-	return CRYPTO_memcmp(bcrypt(password, to_string(verifier)), verifier.data, BCRYPT_LENGTH) == 0;
+	return CRYPTO_memcmp(bcrypt(password, bytes_to_string(verifier)), verifier.data, BCRYPT_LENGTH) == 0;
 }
