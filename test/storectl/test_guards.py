@@ -4,7 +4,7 @@ import os
 import tempfile
 import unittest
 from argparse import Namespace
-from contextlib import nullcontext
+from contextlib import nullcontext, suppress
 from pathlib import Path
 from unittest.mock import MagicMock, Mock, call, patch
 
@@ -13,7 +13,7 @@ import psycopg2
 from storectl import integrity
 from storectl.backup.snapshot_file import SnapshotFile
 from storectl.backup import records
-from storectl.backup.tenant import restoring, sources
+from storectl.backup.tenant import moving, restoring, sources
 from storectl.cluster.enrollment import Enrollment
 from storectl.commands import snapshot
 from storectl.database import Session
@@ -21,7 +21,7 @@ from storectl.errors import CommandError
 from storectl.etcd.client import Etcd
 from storectl.etcd.messages import pb
 from storectl.host import configuration, creation, major_upgrade, server, settings_files, supervisor
-from storectl.mirror import cutover, feed
+from storectl.mirror import compaction, cutover, feed
 from storectl.mirror.follower import Follower
 from storectl.mirror.target import Checkpoint, Conflict, Target
 
@@ -115,6 +115,30 @@ class Guards(unittest.TestCase):
     def test_cutover_does_not_let_revisions_decrease(self):
         with self.assertRaisesRegex(CommandError, "could not advance"):
             self.settle(write_at=60, is_past=False)
+
+    def test_cutover_spares_history_that_arrives_during_the_copy(self):
+        def compacts(found, history=None):
+            target = Mock()
+            with (
+                patch.object(compaction, "finds", lambda _, query: query == found),
+                suppress(CommandError),
+            ):
+                compaction.compact(target, Namespace(history=history))
+            return target.session.run_long.called
+
+        self.assertTrue(compacts(None))
+        self.assertFalse(compacts(compaction.HAS_OTHER_HISTORY))
+        self.assertTrue(compacts(compaction.HAS_OTHER_HISTORY, "compact"))
+        self.assertFalse(compacts(compaction.IS_RETAINED, "compact"))
+
+    def test_move_reads_back_its_versions(self):
+        def check(*live):
+            with patch.object(moving, "stamps_of", lambda *_: {b"k": live}):
+                moving.check_stamps(Mock(), b"", [moving.stamps.Stamps(b"k", 2, 9, 5, 9)])
+
+        check(5, 2, 9)
+        check(6, 2, 10)
+        self.assertRaisesRegex(CommandError, "its version", check, 1, 9, 9)
 
     def test_cutover_reads_back_its_result(self):
         plain, leased = cutover.Stored(b"v", 9, 0), cutover.Stored(b"v", 9, 7)

@@ -61,7 +61,13 @@ def decide(target: Target, options: Namespace) -> bool:
     return False
 
 
-def compact(target: Target) -> None:
+def compact(target: Target, options: Namespace) -> None:
+    """The copy can take minutes, in which the reasons for the decision may have changed."""
     session = target.session
     session.rows("SET store.request_timeout = '5min'")
-    session.run_long("compacting the history", "SELECT store.compact(store.barrier())")
+    revision = session.value("SELECT store.barrier()")
+    is_unasked = options.history != "compact"
+    if obstacle(target) or (is_unasked and finds(target, HAS_OTHER_HISTORY)):
+        message = "the store has gained history or a retention rule during the cutover"
+        raise CommandError(message, "Nothing was compacted. Repeat the command.")
+    session.run_long("compacting the history", "SELECT store.compact(%s::bigint)", revision)

@@ -183,7 +183,7 @@ class Cutover:
         with kept_alive(Session(self.target.session.parameters), renewed):
             self.carry_leases(renewed)
             if self.is_exact:
-                compaction.compact(self.target)
+                compaction.compact(self.target, self.follower.options)
             stamps.apply(self.target, self.wanted_stamps())
             self.check_result()
             resumption.forbid(self.target.session, self.target.key, seen)

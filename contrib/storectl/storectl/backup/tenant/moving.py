@@ -13,6 +13,7 @@ from storectl.backup.snapshot_file import SnapshotFile
 from storectl.backup.tenant import sources
 from storectl.cluster import advancing
 from storectl.database import Session
+from storectl.errors import CommandError
 from storectl.etcd import resumption, stamps
 from storectl.etcd.calls import EtcdCalls
 from storectl.keys import HEADROOM, prefix_end
@@ -82,9 +83,20 @@ def earlier_stamps(
             yield stamps.Stamps(key.key, key.create_revision, revision, key.version, revision)
 
 
+def check_stamps(session: Session, prefix: bytes, wanted: list[stamps.Stamps]) -> None:
+    """A key that a client has written meanwhile has other numbers by right."""
+    live = stamps_of(session, prefix)
+    for each in wanted:
+        version, created, modified = live.get(each.key, (0, 0, 0))
+        if modified == each.expected and (version, created) != (each.version, each.create_revision):
+            raise CommandError("a key has not regained its version", "Repeat the command.")
+
+
 def finish(session: Session, file: SnapshotFile, options: Namespace, written: set[bytes]) -> None:
     """Restore the versions, and refuse the other store's revisions."""
     if replicated.has_objects(session):
         calls = EtcdCalls(Session(session.parameters))
-        stamps.apply(calls, earlier_stamps(session, file, options.prefix, written))
+        wanted = list(earlier_stamps(session, file, options.prefix, written))
+        stamps.apply(calls, wanted)
+        check_stamps(session, options.prefix, wanted)
     resumption.forbid(session, options.prefix, seen_revision(file, options))
