@@ -105,7 +105,8 @@ const EtcdError *
 etcd_authenticate(EtcdCall *call, StringInfo buf)
 {
 	response_bytes(buf, PB_AUTHENTICATE_TOKEN,
-				   bytes_from_string(token_issue_for_role(bytes_to_string(call->decoded.auth.name))));
+				   bytes_from_string(token_issue_for_role(
+					   bytes_to_string(call->decoded.auth.name))));
 	return NULL;
 }
 

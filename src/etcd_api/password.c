@@ -121,5 +121,6 @@ password_matches(Bytes password, Bytes verifier, int usual_cost)
 	if (bcrypt_cost(verifier) == 0)
 		return plain_crypt_verify("", bytes_to_string(verifier), tag_password(password),
 								  &detail) == STATUS_OK;
-	return CRYPTO_memcmp(bcrypt(password, bytes_to_string(verifier)), verifier.data, BCRYPT_LENGTH) == 0;
+	return CRYPTO_memcmp(bcrypt(password, bytes_to_string(verifier)),
+						 verifier.data, BCRYPT_LENGTH) == 0;
 }
