@@ -12,7 +12,10 @@ SELECT substring(key FROM 14 FOR position('\x00' IN key || '\x00'::bytea) - 14) 
 	to_timestamp(substring(record, '"updated_at": ' || seconds)::float8) AS updated_at,
 	substring(record, '"gap": "([a-z ]{1,30})"') AS gap,
 	substring(record, '"gap_revision": ([0-9]{1,18})')::bigint AS gap_revision,
-	to_timestamp(substring(record, '"gap_since": ' || seconds)::float8) AS gap_since
+	to_timestamp(substring(record, '"gap_since": ' || seconds)::float8) AS gap_since,
+	record ~ '"has_parts": true' AS has_parts,
+	regexp_match(record, '^\["([^"]*)", "([^"]*)", "([a-z ]{0,30})", ([0-9]{1,18}), (?:'
+		|| seconds || '|0)[0-9.]*, (?:' || seconds || '|null)') AS part
 FROM (SELECT key, mod_revision, encode(substring(value FOR 8192), 'escape') AS record,
 		'([0-9]{10}(?:[.][0-9]{1,6})?)' AS seconds
 	FROM store.keys WHERE key >= 'store/mirror:' AND key < 'store/mirror;' OFFSET 0) AS k;
@@ -62,14 +65,33 @@ $$;
 COMMENT ON FUNCTION store_internal.sees_prefix IS
 	'whether the caller can read a current or past key with a prefix';
 
+-- During a gap, an API mirror notes which kinds are behind; see storectl/mirror/api_gaps.py.
+-- The note without a reason tells until when all other kinds were current.
 CREATE OR REPLACE VIEW store.mirror_gaps WITH (security_barrier) AS
+WITH parts AS MATERIALIZED (
+	SELECT prefix, mod_revision, nullif(part[2], '') AS kind,
+		CASE WHEN part[2] <> '' THEN part[1] END AS api_group, nullif(part[3], '') AS reason,
+		part[4]::bigint AS first, CASE WHEN part[6] IS NOT NULL THEN mod_revision END AS following,
+		to_timestamp(part[5]::float8) AS since, to_timestamp(part[6]::float8) AS until
+	FROM store_internal.mirror_records WHERE part IS NOT NULL)
 SELECT encode(prefix, 'escape') AS prefix, coalesce(gap, 'stalled') AS reason,
 	CASE WHEN gap IS NULL THEN synced_at ELSE gap_since END AS since,
 	CASE WHEN NOT is_checkpoint THEN updated_at END AS until,
 	int8range(least(CASE WHEN gap IS NOT NULL OR gap_revision > 0 THEN gap_revision END,
 			mod_revision),
-		CASE WHEN NOT is_checkpoint THEN mod_revision END) AS revisions
-FROM store_internal.mirror_records
+		CASE WHEN NOT is_checkpoint THEN mod_revision END) AS revisions,
+	CASE WHEN has_parts OR is_checkpoint
+		AND EXISTS (SELECT FROM parts AS p WHERE p.prefix = g.prefix AND p.reason IS NULL)
+	THEN (SELECT coalesce(jsonb_agg(to_jsonb(p) - '{prefix,mod_revision}'::text[]
+			|| jsonb_build_object('reason', coalesce(p.reason, 'stalled'))
+			ORDER BY first, kind), '[]')
+		FROM parts AS p
+		WHERE p.prefix = g.prefix AND (p.reason IS NOT NULL OR p.since < now() - interval '15 s')
+			AND CASE WHEN following IS NULL THEN is_checkpoint
+				ELSE following > gap_revision AND (is_checkpoint OR following <= g.mod_revision)
+			END)
+	END AS parts
+FROM store_internal.mirror_records AS g
 WHERE (gap IS NOT NULL OR phase <> 'finished' AND synced_at < now() - interval '15 s')
 	AND store_internal.sees_prefix(prefix);
 COMMENT ON VIEW store.mirror_gaps IS 'periods in which the history of a mirror is unreliable';
@@ -79,10 +101,12 @@ COMMENT ON COLUMN store.mirror_gaps.reason IS
 COMMENT ON COLUMN store.mirror_gaps.since IS 'start of the gap; null for the initial copy';
 COMMENT ON COLUMN store.mirror_gaps.until IS 'end of the gap; null while it lasts';
 COMMENT ON COLUMN store.mirror_gaps.revisions IS 'affected revisions of the store';
+COMMENT ON COLUMN store.mirror_gaps.parts IS
+	'the kinds that an API mirror missed, and when; null if the gap concerns all keys';
 
 -- An API mirror keeps each kind's position under its checkpoint, a zero byte and "kinds/".
 CREATE OR REPLACE VIEW store.mirror_kinds WITH (security_barrier) AS
-SELECT encode(prefix, 'escape') AS prefix, field[1] AS api_group, field[2] AS kind
+SELECT DISTINCT encode(prefix, 'escape') AS prefix, field[1] AS api_group, field[2] AS kind
 FROM (SELECT substring(key FROM 14 FOR position('\x00' IN key) - 14) AS prefix,
 		regexp_match(encode(substring(value FOR 1024), 'escape'),
 			'^\[\["([^"]*)", "[^"]*", "([^"]*)"') AS field
@@ -105,8 +129,9 @@ DECLARE
 	gap record;
 	path text := encode(convert_to(origin || '/', 'UTF8'), 'escape');
 BEGIN
-	FOR gap IN SELECT DISTINCT ON (prefix) *, count(*) OVER (PARTITION BY prefix) AS total
-		FROM store.mirror_gaps
+	FOR gap IN SELECT DISTINCT ON (prefix) prefix, reason, g.since, g.until,
+			count(*) OVER (PARTITION BY prefix) AS total
+		FROM store.mirror_gaps AS g
 		WHERE revisions && int8range(least($1, $2), $2, '[]')
 			AND (path IS NULL OR starts_with(path, prefix) OR starts_with(prefix, path)
 				OR starts_with(split_part(path, ':', 1) || '/', prefix))	-- a workspace of kcp

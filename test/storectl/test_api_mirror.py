@@ -353,8 +353,8 @@ class Guards(MirrorCase):
 
     def test_new_kind_does_not_hide_the_removal_of_another(self):
         target = ApiTarget(self.session, f"{self.origin}/".encode())
-        target.note_gap(Gap("new kind"))
-        target.note_gap(Gap("removed kind"))
+        target.note_gap(Gap("new kind"), None)
+        target.note_gap(Gap("removed kind"), None)
         self.assertEqual(target.state.gap, "relist")
 
     def test_removed_mirror_keeps_its_gaps_and_can_start_again(self):
@@ -467,7 +467,7 @@ class Guards(MirrorCase):
         self.start()
         self.follows()
         second = write("aHVudGVyMg==")
-        self.assertTrue(is_redacted(first) and is_redacted(second))
+        self.assertTrue(all(is_redacted(each | {"kind": "Secret"}) for each in (first, second)))
         self.assertNotIn("aHVudGVy", str([first, second]))
         self.assertEqual(first["data"]["user"], second["data"]["user"])
         self.assertNotEqual(first["data"]["password"], second["data"]["password"])

@@ -120,6 +120,38 @@ class Revert(UndoCase):
         self.until(lambda: self.gaps(f"'{time}' BETWEEN since AND until") == ["new kind"])
         self.assertRegex(self.revert(time), r"(?s)\A0\n(?!.*gap).*a: old")
 
+    def test_stale_kind_concerns_no_other(self):
+        def parts():
+            query = """SELECT array_agg(DISTINCT concat(p ->> 'kind', ' ', p ->> 'reason'))
+                FROM store.mirror_gaps, jsonb_array_elements(parts) AS p
+                WHERE prefix = %s || '/' AND p ->> 'until' IS NULL"""
+            return self.value(query)
+
+        self.server.end_watches({"/widgets": 403, "/secrets": 403})
+        self.until(lambda: parts() == ["Widget stale"])
+        time = self.now()
+        self.write("good")
+        self.assertRegex(self.revert(time), r"(?s)\A0\n.*a: old")
+
+        # The mirror's own absence concerns all kinds, but only while it lasts.
+        self.kill()
+        self.write("missed")
+        time = self.now()
+        self.write("bad")
+        with patch.object(api_follower, "DELAY_SECONDS", 0):
+            self.start()
+            self.until(lambda: self.revision_of("bad"))
+        self.until(lambda: parts() == ["Widget stale"])
+        later = self.now()
+        self.write("worse")
+        for _ in "during the gap", "and after it":
+            self.assertRegex(
+                self.revert(time), UNKNOWN.format(r".*\(delay\): changes of ConfigMap")
+            )
+            self.assertRegex(self.revert(later), r"(?s)\A0\n.*a: bad")
+            self.server.refusals = {"/secrets": 403}
+            self.follows()
+
     def test_change_that_arrived_just_after_the_time(self):
         self.enterContext(patch.object(api_follower, "DELAY_SECONDS", 10**6))
         self.enterContext(patch.object(dating, "DELAY_SECONDS", 10**6))

@@ -80,7 +80,7 @@ class Volumes(unittest.TestCase):
 class Secrets(unittest.TestCase):
     def test_mirror_may_lack_the_secrets_of_an_operator(self):
         session = Mock(rows=lambda *_: [{"prefix": "/r/", "api_group": "", "kind": "Pod"}])
-        found = Mock(origin="/r", gaps=[])
+        found = Mock(origin="/r", gaps=[], states=[])
         for group, is_expected in (("example.com", True), ("apps", False)):
             target, warn = Mock(kind=Mock(group=group)), Mock()
             with patch.multiple(
@@ -119,14 +119,16 @@ class Redirection(unittest.TestCase):
         creator = Mock(cluster=self.cluster, plan=[claim()])
         with self.assertRaisesRegex(CommandError, "no longer"):
             undelete.create(creator, self.options, is_partial=False)
-        creator.create_all.assert_not_called()
+        creator.execute.assert_not_called()
 
     def test_revert_writes_nothing(self):
         place = Mock(read=lambda: {"data": 1}, write=Mock(return_value={"data": 2}))
         with (
             patch.object(revert.shared, "open_cluster", lambda _: self.cluster),
             patch.object(revert.integrity, "on_any_member", lambda *_: (0, 0, "/r", 1, {})),
-            patch.multiple(revert, ApiObject=lambda *_: place, report=Mock()),
+            patch.multiple(
+                revert, ApiObject=lambda *_: place, report=Mock(), explain=Mock(), settings=Mock()
+            ),
             self.assertRaisesRegex(CommandError, "no longer"),
         ):
             revert.run(self.options)

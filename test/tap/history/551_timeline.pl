@@ -16,12 +16,13 @@ my $file = PostgreSQL::Test::Utils::tempdir() . '/timeline.html';
 
 sub sql { my ($query) = @_; return $node->safe_psql('postgres', $query) }
 
-# Return the exit status, the output without times, and the errors.
+# Return the exit status, the output without times and IDs, and the errors.
 sub history
 {
 	my ($role, @arguments) = @_;
 	my ($status, $out, $err) = storectl('history', '--dsn', "user=$role", @arguments);
 
+	$out =~ s/  \[change \S+$|^To take back.*\n//mg;
 	return "$status\n" . ($out =~ s/\A.*, from .*\n\n|^  \K\d{4}-\S+ \S+  //mgr) . $err;
 }
 
@@ -75,7 +76,7 @@ Secret db (sql)
   modified
       ~ data.password: changed (hidden)
 
-5 changes. Hidden: 1 status update, 1 write of Events or Leases; --all shows them.
+4 changes. Hidden: 1 status update, 1 write of Events or Leases; --all shows them.
 TEXT
 
 sub changes

@@ -106,7 +106,7 @@ is(field('pvc/data-db-0', '.spec.volumeName'), 'shop-disk', 'the old one comes b
 kubectl(qw(delete gadget/g --cascade=foreground));
 kubectl(qw(patch pv/shop-disk -p), '{"spec": {"claimRef": {"name": "other", "uid": null}}}');
 fails([ @viewer, qw(gadget/g -y) ], 1, qr/workloads may need/, "an operator's hidden Secret");
-fails([ @undelete, qw(gadget/g -y) ], 0, qr/not have its data: .*belongs to another claim/,
+fails([ @undelete, qw(gadget/g -y) ], 4, qr/belongs to another claim.*came back without its data/s,
 	'an owner is restored');
 is(field('pv/shop-disk', '.spec.claimRef.name') . field('pvc/data-db-0', '.spec.volumeName'),
 	'other', 'the volume stays with the other claim');
@@ -205,8 +205,9 @@ my $applied = PostgreSQL::Test::Utils::tempdir() . '/applied.json';
 PostgreSQL::Test::Utils::append_to_file($applied, '{"apiVersion": "apps/v1", "kind": "Deployment",
 	"metadata": {"name": "web", "labels": {"applied": "yes"}}}');
 kubectl(qw(apply --server-side --field-manager=gitops -f), $applied);
-fails([ @revert, '--dry-run' ], 0, qr/server-side apply by "gitops" may conflict/,
-	'the plan warns that fields change their manager');
+succeeds([ @revert, '-y' ], 'revert a server-side apply');
+unlike(kubectl(qw(get deploy/web --show-managed-fields -oyaml)), qr/gitops|storectl/,
+	'the field managers are reverted too');
 succeeds([ 'revert', @api, qw(service/web -y --to), $complete, '--dry-run' ],
 	'a Service keeps its new address');
 

@@ -4,9 +4,10 @@
   storectl history -A --kind rolebinding,secret --since 1d --html changes.html
   storectl history deploy/web -n shop
 
-Without TYPE/NAME, changes are grouped by owner, and status updates and the routine work of
-controllers are only counted.  With TYPE/NAME, every changed field of that object is listed.
-The values of Secrets are hidden.
+Without TYPE/NAME, changes are grouped by owner or Helm release, each with its ID for
+"storectl undo".  Lines with "!" show changes of health.  Other status updates and the routine
+work of controllers are only counted.  With TYPE/NAME, every changed field of that object is
+listed.  The values of Secrets are hidden.
 """
 
 import json
@@ -37,7 +38,9 @@ from storectl.history.subject import (
     resolve_time,
 )
 from storectl.history.text import BOLD, GREEN, PLAIN, RED
+from storectl.kube import helm
 from storectl.output import print_document, print_json, print_line, progress, warn
+from storectl.recording import settings
 from storectl.secrecy import conceal_text
 from storectl.visibility import Visibility
 
@@ -73,7 +76,8 @@ PERIOD = """
 def configure(parser: ArgumentParser) -> None:
     add = parser.add_argument
     add("target", metavar="TYPE/NAME", nargs="?")
-    add("-n", "--namespace", default="default", help='(default: "default")')
+    add("-n", "--namespace", help='(default: all of a recording, otherwise "default")')
+    add("--context", help='the context of a recording of "storectl record"')
     add("-A", "--all-namespaces", action="store_true", help="also cluster-scoped objects")
     origin = 'the etcd prefix of an API server or a mirror, or "sql"'
     add("--origin", type=arguments.origin, help=origin)
@@ -188,7 +192,8 @@ def show_fields(session: Session, options: Namespace) -> None:
     if not (changes or visibility.is_complete or visible):
         raise CommandError(f"found no state of {target} that this role can read")
     if not options.show_secrets:
-        changes = [concealed(row, is_secret=target.kind.name == "Secret") for row in changes]
+        is_secret = helm.holds_secrets(target.kind.name, target.name)
+        changes = [concealed(row, is_secret=is_secret) for row in changes]
     if options.json:
         print_document("[" + ",\n ".join(map(as_json, changes)) + "]\n")
         return
@@ -265,5 +270,11 @@ def run(options: Namespace) -> Exit:
     is_timeline = options.target is None or options.html
     if is_timeline and options.show_secrets:
         raise CommandError("--show-secrets requires TYPE/NAME, and no --html", code=Exit.USAGE)
+    recording = settings.choose(options)
+    if options.context and not recording:
+        raise CommandError("--context requires a recording, and no other store", code=Exit.USAGE)
+    if options.namespace is None:
+        options.all_namespaces |= bool(recording and not options.target)
+        options.namespace = "default"
     (show_timeline if is_timeline else show_fields)(connect(options), options)
     return Exit.OK

@@ -113,10 +113,9 @@ def run(options: Namespace) -> Exit:
     if sum(map(bool, actions)) != 1:
         message = "give one of a source URL, --kubeconfig, --status, --remove and --reopen"
         raise CommandError(message, code=Exit.USAGE)
-    api_options = options.context, options.kinds, options.skip_kinds, options.secret_values
-    if any(api_options) and not options.kubeconfig:
-        message = "--context, --kinds, --skip-kinds and --secret-values require --kubeconfig"
-        raise CommandError(message, code=Exit.USAGE)
+    given = [f"--{name.replace('_', '-')}" for name in api.OPTIONS if getattr(options, name)]
+    if given and not options.kubeconfig:
+        raise CommandError(f"{given[0]} requires --kubeconfig", code=Exit.USAGE)
     if (options.history or options.without_users) and not options.cutover:
         raise CommandError("--history and --without-users require --cutover", code=Exit.USAGE)
     if options.kubeconfig and options.cutover:

@@ -4,15 +4,14 @@
   storectl revert configmap/prices -n shop --to "2026-03-02 09:00"
 
 Labels and annotations are reverted too.  The status, the owners, the finalizers and
-what the cluster has assigned stay.  An API server's object requires --kubeconfig.
+what the cluster has assigned stay, and so do an autoscaler's replicas.  To take back
+only one change, or one of many objects, use "storectl undo".
+An API server's object requires --kubeconfig.
 """
 
 import time
 from argparse import ArgumentParser, Namespace
-from collections.abc import Callable
-from contextlib import suppress
 from functools import partial
-from typing import Any
 
 from psycopg2.errors import SerializationFailure
 
@@ -31,19 +30,20 @@ from storectl.history.subject import (
     revision_at,
     warn_of_missing_zone,
 )
-from storectl.kube.client import ApiError, Object
+from storectl.kube import helm, managed_fields
+from storectl.kube.client import Object
+from storectl.kube.objects import dig
 from storectl.kube.redaction import is_redacted
 from storectl.output import confirm, progress, report, warn
-from storectl.undo import manifests
+from storectl.recording import settings
+from storectl.undo import edits, manifests, ownership
 from storectl.undo import options as shared
-from storectl.undo.cluster import Cluster, check_not_terminating, is_terminating
+from storectl.undo.cluster import Cluster
 from storectl.undo.dating import Dating, is_mirrored
+from storectl.undo.edits import ApiObject, Changed, write
 from storectl.undo.exact import exact
 from storectl.undo.selection import IS_TARGET, identity, warn_if_unmirrored
-from storectl.undo.states import dig, entries
 from storectl.visibility import Visibility
-
-ATTEMPTS = 20
 
 # Python has fewer years than PostgreSQL.
 MOMENT = """
@@ -75,36 +75,6 @@ UPDATE = f"""
         AND live.namespace IS NOT DISTINCT FROM past.namespace
     RETURNING live.object
 """
-
-
-class Changed(Exception):
-    """The object was written after it was read."""
-
-
-class ApiObject:
-    def __init__(self, cluster: Cluster, past: Object) -> None:
-        self.cluster, self.past = cluster, past
-        group, kind = manifests.type_of(past)
-        version = past["apiVersion"].rpartition("/")[2]
-        resource = cluster.resource(group, version, kind)
-        if resource is None:
-            raise CommandError(f"{cluster.client.server} does not serve {kind}")
-        if resource.version != version:
-            warn(f"the state has the dropped version {version}; trying {resource.version}")
-            self.past = past | {"apiVersion": resource.api_version}
-        self.path = resource.path(dig(past, "metadata", "namespace"), past["metadata"]["name"])
-
-    def read(self) -> Object | None:
-        return self.cluster.client.get(self.path)
-
-    def write(self, live: Object, *, dry_run: bool) -> Object:
-        manifest = manifests.reverted(self.past, live)
-        try:
-            return self.cluster.write("PUT", self.path, manifest, dry_run=dry_run)
-        except ApiError as error:
-            if error.status == 409:
-                raise Changed from None
-            raise
 
 
 class SqlObject:
@@ -139,6 +109,7 @@ def configure(parser: ArgumentParser) -> None:
     add_target(parser)
     parser.add_argument("--to", required=True, metavar="TIME", help=f"{TIME_HELP}, or a revision")
     shared.add_arguments(parser)
+    shared.add_output(parser)
     arguments.define(parser, run, confirms=True)
 
 
@@ -172,7 +143,7 @@ def usable_state(
     if "unreadable" in past:
         hint = "Edit it with kubectl."
         raise CommandError(f"the state of {target} is unreadable: {past['unreadable']}", hint)
-    if past["kind"] == "Secret" and is_redacted(past):
+    if is_redacted(past):
         raise CommandError(f"the values of {target} were not mirrored")
     return past
 
@@ -235,48 +206,23 @@ def not_live(session: Session, target: Target, options: Namespace) -> CommandErr
     return CommandError(f"{target} does not exist", hint)
 
 
-def write(
-    place: ApiObject | SqlObject, seen: Object | None, gone: Callable[[], CommandError]
-) -> tuple[Object, Object]:
-    """Return the object before and after.  Without "seen", this is a dry run.
-
-    Controllers keep writing the status, so only a change of the content is a conflict.
-    """
-    for _ in range(ATTEMPTS):
-        live = place.read()
-        if live is None:
-            raise gone()
-        check_not_terminating(live)
-        if seen and manifests.differ(live, seen):
-            break
-        with suppress(Changed):
-            return live, place.write(live, dry_run=seen is None)
-    raise CommandError("the object was changed after the plan was made", "Repeat the command.")
-
-
-def is_kept(before: Any, written: Any, now: Any) -> bool:
-    """Tell whether the fields that were changed still have their new values."""
-    if isinstance(before, dict) and isinstance(written, dict) and isinstance(now, dict):
-        return all(is_kept(before.get(k), written.get(k), now.get(k)) for k in before | written)
-    return manifests.is_equal(written, before) or manifests.is_equal(written, now)
-
-
 def warn_of_kept(past: Object, live: Object) -> None:
     for name in "finalizers", "ownerReferences":
         if (dig(past, "metadata", name) or []) != (dig(live, "metadata", name) or []):
             warn(f"metadata.{name} has changed too, and is not reverted")
 
 
-def warn_of_writers(live: Object) -> None:
-    for owner in entries(live, "metadata", "ownerReferences"):
-        if owner.get("controller"):
-            warn(f"its controller {owner.get('kind')}/{owner.get('name')} may change it back")
-    for entry in entries(live, "metadata", "managedFields"):
-        if entry.get("operation") == "Apply" and not entry.get("subresource"):
-            warn(
-                f'the next server-side apply by "{entry.get("manager")}" may conflict with'
-                " the reverted fields, and will not remove them"
-            )
+def explain(cluster: Cluster | None, target: Target, past: Object, live: Object) -> None:
+    """Say what a revert of one object leaves as it is."""
+    warn_of_kept(past, live)
+    hint = 'find the change with "storectl history", and use "storectl undo"'
+    if target.kind.label == "namespace":
+        warn(f"the objects in the namespace are not reverted; {hint}")
+    if cluster:
+        edits.warn_of_autoscaler(cluster, target, past, live)
+    writers = managed_fields.writers(past, live)
+    if (release := helm.release_of(live)) and any(map(helm.is_manager, writers)):
+        warn(f"{release} was upgraded since, and its record is not reverted; {hint}")
 
 
 def find_past(
@@ -296,6 +242,7 @@ def find_past(
 
 
 def run(options: Namespace) -> Exit:
+    settings.choose(options)
     cluster = shared.open_cluster(options)
     session, target, origin, revision, past = integrity.on_any_member(
         options, partial(find_past, cluster=cluster, options=options)
@@ -307,17 +254,24 @@ def run(options: Namespace) -> Exit:
         hint = "Add --kubeconfig, or print the manifest with -o yaml."
         raise CommandError(f"{target} belongs to an API server", hint)
 
-    place = ApiObject(cluster, past) if cluster else SqlObject(session, target, past, revision)
+    place: edits.Place = (
+        ApiObject(cluster, past) if cluster else SqlObject(session, target, past, revision)
+    )
     gone = partial(not_live, session, target, options)
     live, planned = write(place, None, gone)
     changes = list(diff.lines(manifests.content(live), manifests.content(planned)))
     summary = {"origin": origin, "revision": revision, "changes": changes}
-    warn_of_kept(past, live)
-    if not manifests.differ(live, planned):
-        report(options, summary, f"{target} already has that content.")
+    explain(cluster, target, past, live)
+    # An interrupted run has left the fields with this program's field manager.
+    if not (manifests.differ(live, planned) or (cluster and ownership.has_own_fields(live))):
+        part = (
+            "those labels and annotations" if target.kind.label == "namespace" else "that content"
+        )
+        report(options, summary, f"{target} already has {part}.")
         return Exit.OK
-    report(options, summary, "\n".join(changes))
-    warn_of_writers(live)
+    report(options, summary, "\n".join(changes) or "Only the field managers differ.")
+    edits.warn_of_owner("it", live)
+    edits.warn_of_controllers([live])
     if options.dry_run:
         return Exit.OK
 
@@ -330,12 +284,7 @@ def run(options: Namespace) -> Exit:
     if options.wait:
         progress(f"Written; checking for {options.wait:g} s.")
         time.sleep(options.wait)
-    now = place.read()
-    if (
-        now is None
-        or is_terminating(now)
-        or not is_kept(*map(manifests.content, (live, written, now)))
-    ):
+    if not edits.has_stayed(live, written, place.read()):
         hint = 'See who did with "storectl history". A GitOps tool needs the change in its source.'
         raise CommandError(f"{target} was changed again or deleted", hint, Exit.DEGRADED)
     progress(f"Reverted {target}.")

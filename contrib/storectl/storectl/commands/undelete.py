@@ -26,12 +26,16 @@ from storectl.history.subject import (
     resolve_time,
     warn_of_missing_zone,
 )
+from storectl.kube import helm
 from storectl.output import Table, confirm, printable, progress, report, warn
-from storectl.undo import api_plan, completeness, hazards, manifests, raw, rules, selection
+from storectl.recording import settings
+from storectl.undo import api_plan, completeness, edits, hazards, manifests, raw, rules, selection
 from storectl.undo import options as shared
 from storectl.undo.api_plan import CANNOT, ENCRYPTED
 from storectl.undo.cluster import Cluster
 from storectl.undo.creation import Creator
+from storectl.undo.execution import stage
+from storectl.undo.options import conclude
 from storectl.undo.states import RESTORE, History, State, amount, listing
 
 PLAN_COLUMNS = ("kind", "namespace", "name", "revision", "action")
@@ -51,6 +55,7 @@ def configure(parser: ArgumentParser) -> None:
     add("--at", metavar="TIME", help=f"{TIME_HELP} (default: just before the deletion began)")
     add("--partial", action="store_true", help="accept missing history or read grants")
     shared.add_arguments(parser)
+    shared.add_output(parser)
 
     add = parser.add_argument_group("filters").add_argument
     add("--kind", metavar="TYPE", action="append", default=[], help="only these types")
@@ -136,18 +141,11 @@ def omissions(plan: list[State]) -> tuple[list[str], list[str]]:
     return problems, [hint] if kinds else []
 
 
-def conclude(problems: list[str], hints: list[str], code: Exit = Exit.DEGRADED) -> Exit:
-    if problems:
-        more = [f"and {len(problems) - 20} more"] if len(problems) > 20 else []
-        raise CommandError("\n".join(problems[:20] + more), "\n".join(hints) or None, code)
-    return Exit.OK
-
-
 def print_manifests(plan: list[State]) -> Exit:
     for state in plan:
         if state.action == RESTORE:
             state.action = api_plan.limitation(state) or RESTORE
-    states = sorted((state for state in plan if state.action == RESTORE), key=api_plan.stage)
+    states = sorted((state for state in plan if state.action == RESTORE), key=stage)
     if claims := [state for state in states if state.type == rules.CLAIM]:
         hint = "remove spec.claimRef.uid from their PersistentVolumes"
         warn(f"to bind {listing(claims)} to retained volumes, {hint}")
@@ -169,28 +167,26 @@ def create(creator: Creator, options: Namespace, *, is_partial: bool) -> Exit:
     if states:
         confirm(options, f"This creates {amount(len(states))} at {creator.client.server}.")
         creator.cluster.check_unchanged()
-    try:
-        creator.create_all()
-        if creator.created:
-            progress(f"Created {amount(len(creator.created))}; checking for {options.wait:g} s.")
-        creator.verify(options.wait)
-    except BaseException:
-        progress(f"Stopped after creating {amount(len(creator.created))}; repeat the command.")
-        raise
-    if untried := [state for state in states if state not in creator.uids]:
-        progress(f"Not created: {listing(untried)}.")
-        hints.append("Correct the cause and repeat the command, or edit the output of -o yaml.")
-    if any("is not bound" in problem for problem in creator.problems):
-        hints.append("Binding can take a while. Repeat the command to check again.")
-    if any("by its controller" in problem for problem in creator.problems):
-        hints.append("If that controller does not run, repeat with --include TYPE/NAME.")
+    earlier = len(creator.uids)
+    creator.execute(options.wait)
+    problems += (f"{s} was left out: {s.action[6:]}" for s in plan if s.action == rules.UNCERTAIN)
     if is_partial:
         problems.append("objects that this role cannot read were not restored")
-    conclude(creator.problems + problems, hints)
-    earlier = len(creator.uids) - len(creator.created)
+    conclude(creator.problems + problems, hints + creator.hints)
     suffix = f", {earlier} of them in an earlier run" if earlier else ""
     progress(f"Restored {amount(len(creator.uids))}{suffix}.")
     return Exit.OK
+
+
+def explain(creator: Creator) -> None:
+    if creator.different:
+        hint = 'see "storectl revert"'
+        warn(f"these exist, but with other content: {listing(creator.different)}; {hint}")
+    states = [state for state in creator.plan if state.action == RESTORE]
+    edits.warn_of_controllers([state.object for state in states])
+    releases = set(filter(None, (helm.release_of(state.object) for state in states)))
+    for release in sorted(releases - {s.record.release for s in creator.plan if s.record}):
+        warn(f'if {release} was upgraded or uninstalled, use "storectl undo" to restore its record')
 
 
 def write(session: Session, origin: str, plan: list[State], options: Namespace) -> Exit:
@@ -228,6 +224,7 @@ def prepare(session: Session, cluster: Cluster | None, options: Namespace) -> Pr
 
 
 def run(options: Namespace) -> Exit:
+    settings.choose(options)
     cluster = shared.open_cluster(options)
     session, origin, found, plan, is_partial = integrity.on_any_member(
         options, partial(prepare, cluster=cluster, options=options)
@@ -235,6 +232,7 @@ def run(options: Namespace) -> Exit:
     creator = Creator(cluster, plan) if cluster else None
     if creator:
         creator.complete_plan()
+        explain(creator)
     if not options.at:
         completeness.check_last_states(session, found, plan, partial=options.partial)
     rules.explain(found, plan)

@@ -30,10 +30,16 @@ EXCEPTED = """
     FROM store.retention AS r
 """
 MIRRORED = "SELECT prefix, array_agg(kind) AS kinds FROM store.mirror_kinds GROUP BY 1 ORDER BY 1"
+# Before 0.4, the view has no parts.
 GAPS = """
-    SELECT prefix, reason, since, until, lower(revisions) AS first, upper(revisions) AS following
-    FROM store.mirror_gaps
-    WHERE (since > %s) IS NOT TRUE AND (until < %s) IS NOT TRUE ORDER BY revisions DESC
+    SELECT prefix, part.*
+    FROM store.mirror_gaps AS g, jsonb_to_recordset(coalesce(
+        nullif(to_jsonb(g) -> 'parts', 'null'),
+        jsonb_build_array(to_jsonb(g) || jsonb_build_object(
+            'first', lower(revisions), 'following', upper(revisions)))))
+        AS part (reason text, since timestamptz, until timestamptz, first bigint, following bigint,
+            api_group text, kind text)
+    ORDER BY revisions, part.kind NULLS FIRST
 """
 
 
@@ -55,6 +61,14 @@ class Gap:
     until: datetime | None
     first: int | None
     following: int | None  # the first revision after it
+    api_group: str | None = None
+    kind: str | None = None  # None stands for all kinds
+
+    def concerns(self, group: str | None, kind: str) -> bool:
+        return self.kind is None or (self.api_group, self.kind) == (group, kind)
+
+    def touches(self, revision: int) -> bool:
+        return self.first is not None and self.first <= revision <= (self.following or revision)
 
     def contains(self, origin: str, revision: int) -> bool:
         """The write at "first" precedes a gap, and the one that ends it has its last changes."""
@@ -64,18 +78,30 @@ class Gap:
     def __str__(self) -> str:
         since = timestamp(self.since) if self.since else "the beginning"
         until = timestamp(self.until) if self.until else "now"
+        kind = f" of {self.kind} objects" if self.kind else ""
         return (
             f'mirror "{self.prefix}" has a gap ({self.reason}):'
-            f" changes from {since} to {until} can be missing or misdated"
+            f" changes{kind} from {since} to {until} can be missing or misdated"
         )
 
 
+def gaps_of(session: Session, origin: str | None) -> list[Gap]:
+    """Return them oldest first."""
+    gaps = dict.fromkeys(Gap(**row) for row in session.rows(GAPS))
+    return [gap for gap in gaps if origin is None or overlaps(gap.prefix, origin)]
+
+
 def mirror_gaps(session: Session, query: Query) -> list[Gap]:
-    """Return those that overlap the period, newest first."""
+    """Return those that concern the period and the kinds, newest first."""
     if not query.reads_keys(session):
         return []
-    gaps = (Gap(**row) for row in session.rows(GAPS, query.until, query.since))
-    return [gap for gap in gaps if query.origin is None or overlaps(gap.prefix, query.origin)]
+    return [
+        gap
+        for gap in reversed(gaps_of(session, query.origin))
+        if not (gap.since and gap.since > query.until)
+        and not (gap.until and query.since and gap.until < query.since)
+        and any(not s.kinds or gap.concerns(s.group, s.kinds[0]) for s in query.selections)
+    ]
 
 
 def has_mirror(session: Session, origins: set[str]) -> bool:

@@ -11,8 +11,10 @@ from dataclasses import dataclass
 from decimal import Decimal
 from difflib import SequenceMatcher
 from enum import Enum
+from itertools import accumulate
 from typing import Any
 
+from storectl.kube import helm
 from storectl.secrecy import LAST_APPLIED, Hidden, conceal, conceal_secret
 
 Object = dict[str, Any]
@@ -26,6 +28,8 @@ LIST_KEYS = (
 )
 CONTEXT_LINES = 2
 WIDTH = 72  # of a value that is printed on one line
+LONG_LINE = 160  # characters; of a longer line, only the changed parts are printed
+CONTEXT_CHARACTERS = 30
 MAX_ALIGNED = 4000  # lines or items; the time to align them is quadratic
 
 
@@ -168,6 +172,35 @@ def block(label: str, value: Any) -> Iterator[str]:
         yield from (f"  {line}" for part in parts for line in block(*part))
 
 
+def excerpts(old: str, new: str) -> Iterator[tuple[str, str]]:
+    """Yield the parts in which two long lines differ, with some context."""
+    words = [re.findall(r"\w{1,20}|.", text, re.DOTALL) for text in (old, new)]
+    offsets = [[0, *accumulate(map(len, each))] for each in words]
+    spans: list[list[slice]] = []
+    for runs in align(*words):
+        found = [slice(at[run.start], at[run.stop]) for at, run in zip(offsets, runs, strict=True)]
+        if spans and found[0].start - spans[-1][0].stop <= 2 * CONTEXT_CHARACTERS:
+            found = [slice(a.start, b.stop) for a, b in zip(spans.pop(), found, strict=True)]
+        spans.append(found)
+
+    def cut(text: str, span: slice) -> str:
+        start: int = max(span.start - CONTEXT_CHARACTERS, 0)
+        stop: int = span.stop + CONTEXT_CHARACTERS
+        return "..." * (start > 0) + text[start:stop] + "..." * (stop < len(text))
+
+    yield from ((cut(old, removed), cut(new, added)) for removed, added in spans)
+
+
+def replaced_lines(old: list[str], new: list[str]) -> Iterator[str]:
+    if len(old) == len(new) and any(len(line) > LONG_LINE for line in old):
+        for a, b in zip(old, new, strict=True):
+            for removed, added in excerpts(a, b) if len(a) > LONG_LINE else [(a, b)]:
+                yield from (f"-     {removed}", f"+     {added}")
+    else:
+        yield from (f"-     {line}" for line in old)
+        yield from (f"+     {line}" for line in new)
+
+
 def text_lines(old: list[str], new: list[str]) -> Iterator[str]:
     runs = align(old, new)
     shown = -1  # the lines of old before this one were printed or skipped
@@ -176,8 +209,7 @@ def text_lines(old: list[str], new: list[str]) -> Iterator[str]:
         if start > shown:
             yield f"    @@ line {start + 1}"
         yield from (f"      {line}" for line in old[start : removed.start])
-        yield from (f"-     {old[i]}" for i in removed)
-        yield from (f"+     {new[j]}" for j in added)
+        yield from replaced_lines(old[removed.start : removed.stop], new[added.start : added.stop])
         following = runs[index + 1][0].start if index + 1 < len(runs) else len(old) - (not old[-1])
         shown = max(removed.stop, min(removed.stop + CONTEXT_LINES, following))
         yield from (f"      {line}" for line in old[removed.stop : shown])
@@ -188,6 +220,9 @@ def render(difference: Difference) -> Iterator[str]:
     if isinstance(old, str) and isinstance(new, str) and (is_text(old) or is_text(new)):
         yield f"~ {path}:"
         yield from text_lines(old.split("\n"), new.split("\n"))
+    elif isinstance(old, str) and isinstance(new, str) and min(len(old), len(new)) > LONG_LINE:
+        yield f"~ {path}:"
+        yield from replaced_lines([old], [new])
     elif isinstance(old, Hidden) and isinstance(new, Hidden):
         yield f"~ {path}: changed (hidden)"
     elif ABSENT not in (old, new) and len(text := f"{inline(old)} -> {inline(new)}") <= WIDTH:
@@ -200,7 +235,7 @@ def render(difference: Difference) -> Iterator[str]:
 
 def lines(before: Object | None, after: Object | None) -> Iterator[str]:
     """Describe a change, without the values of Secrets.  None is an object that does not exist."""
-    is_secret = any(state.get("kind") == "Secret" for state in (before, after) if state)
+    is_secret = any(s.get("kind") == "Secret" or helm.is_record(s) for s in (before, after) if s)
     old, new = (comparable(state, is_secret=is_secret) for state in (before, after))
     for difference in compare(old, new):
         yield from render(difference)

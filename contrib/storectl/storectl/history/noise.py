@@ -10,7 +10,9 @@ from collections.abc import Iterable, Iterator
 from datetime import datetime, timedelta
 
 from storectl.history.diff import Difference, Object
-from storectl.history.writes import Write, field, maps
+from storectl.history.writes import Write, maps
+from storectl.kube import managed_fields
+from storectl.kube.objects import dig
 
 # A mirror watches each kind separately, so it can record an effect before its cause.
 LOOKAHEAD, LOOKAHEAD_WRITES = timedelta(seconds=2), 100
@@ -37,26 +39,16 @@ def managers(write: Write) -> list[str]:
     """Name the field managers of a write, as far as managedFields tells."""
     if write.after is None or write.begins_deletion:
         return []
-    old, new = (
-        [e for e in maps(field(s, "metadata", "managedFields")) if e.get("subresource") != "status"]
-        for s in (write.before, write.after)
-    )
-    # An entry also changes if it loses a field, but then keeps its time.
-    stamps = [(e.get("manager"), e.get("time")) for e in old]
-    writers = [e for e in new if (e.get("manager"), e.get("time")) not in stamps]
-    if field(write.before, "spec", "replicas") != field(write.after, "spec", "replicas"):
-        # These entries have no time, and exist only while they own the field.
-        writers += [e for e in new if e.get("subresource") == "scale"]
-    return sorted({str(e["manager"]) for e in writers if "manager" in e})
+    return managed_fields.writers(write.before, write.after)
 
 
 def is_by_hand(write: Write) -> bool:
-    return any(name.startswith(("kubectl", "k9s")) for name in managers(write))
+    return any(map(managed_fields.is_interactive, managers(write)))
 
 
 def is_child(write: Write) -> bool:
     """Tell whether a controller creates and deletes such objects as a matter of course."""
-    kind, owner = (write.identity.group, write.identity.kind), field(write.owner, "kind")
+    kind, owner = (write.identity.group, write.identity.kind), dig(write.owner, "kind")
     if kind == ("", "Pod"):
         return owner not in (None, "Node")  # a Node's Pods are defined by files
     return owner is not None and owner == CHILDREN.get(kind)
@@ -66,46 +58,57 @@ def is_derived(write: Write) -> bool:
     """Tell whether an object only reflects other objects."""
     kind, metadata = (write.identity.group, write.identity.kind), write.state.get("metadata")
     if kind == ("", "Endpoints"):
-        names = [entry.get("manager") for entry in maps(field(metadata, "managedFields"))]
-        label = field(metadata, "labels", "endpoints.kubernetes.io/managed-by")
+        names = [entry.get("manager") for entry in maps(dig(metadata, "managedFields"))]
+        label = dig(metadata, "labels", "endpoints.kubernetes.io/managed-by")
         return bool(label) or "kube-controller-manager" in names
     if kind == ("networking.k8s.io", "IPAddress"):
-        return bool(field(metadata, "labels", "ipaddress.kubernetes.io/managed-by"))
+        return bool(dig(metadata, "labels", "ipaddress.kubernetes.io/managed-by"))
+    if kind == ("apiregistration.k8s.io", "APIService"):
+        return bool(dig(metadata, "labels", "kube-aggregator.kubernetes.io/automanaged"))
     if kind == ("cilium.io", "CiliumEndpoint") or kind in MIRRORS_OWNER:
         return write.owner is not None
     return write.identity[2:] == ("ConfigMap", "kube-system", "cluster-autoscaler-status")
+
+
+def lost_finalizers(write: Write) -> list[str]:
+    """Return those that protected an object.  The Job controller removes its own at any time."""
+    old, new = (dig(state, "metadata", "finalizers") for state in (write.before, write.after))
+    kept = [*(new if isinstance(new, list) else ()), "batch.kubernetes.io/job-tracking"]
+    return [str(name) for name in old if name not in kept] if isinstance(old, list) else []
 
 
 def is_routine(write: Write, difference: Difference) -> bool:
     kind, path = write.identity.kind, difference.path
     if (kind, path) == ("ReplicaSet", "spec.replicas"):
         # The creator of a ReplicaSet loses the field when another client sets it.
-        entries = maps(field(write.after, "metadata", "managedFields"))
-        specs = maps([field(entry, "fieldsV1", "f:spec") for entry in entries])
+        entries = maps(dig(write.after, "metadata", "managedFields"))
+        specs = maps([dig(entry, "fieldsV1", "f:spec") for entry in entries])
         return is_child(write) and all("f:replicas" in s for s in specs if "f:selector" in s)
     if kind == "Job" and path.startswith("metadata.labels"):
         # The API server gives a Job without labels those of its template at the next write.
-        labels = field(write.after, "spec", "template", "metadata", "labels")
-        was, now = (field(state, "metadata", "labels") for state in (write.before, write.after))
+        labels = dig(write.after, "spec", "template", "metadata", "labels")
+        was, now = (dig(state, "metadata", "labels") for state in (write.before, write.after))
         return not was and now == labels
+    if path.startswith("metadata.finalizers") and not write.was_terminating:
+        return not lost_finalizers(write)
     if (kind, path) in BINDINGS:
-        return not field(write.before, *path.split("."))
+        return not dig(write.before, *path.split("."))
     return bool(ROUTINE_FIELDS.match(path))
 
 
 def is_finished(kind: str, state: Object, owner: Object) -> bool:
     if kind == "ReplicaSet":
-        return not field(state, "spec", "replicas")
+        return not dig(state, "spec", "replicas")
     if kind == "Job":
-        conditions = maps(field(state, "status", "conditions"))
+        conditions = maps(dig(state, "status", "conditions"))
         return any(each.get("type") in ("Complete", "Failed") for each in conditions)
-    phase = field(state, "status", "phase")
+    phase = dig(state, "status", "phase")
     return bool(phase == "Succeeded" or (phase == "Failed" and owner.get("kind") == "Job"))
 
 
 def disruption(write: Write) -> str | None:
     """Return the reason of an eviction or preemption."""
-    for condition in maps(field(write.state, "status", "conditions")):
+    for condition in maps(dig(write.state, "status", "conditions")):
         if (condition.get("type"), condition.get("status")) == ("DisruptionTarget", "True"):
             return str(condition.get("reason"))
     return None
@@ -140,14 +143,14 @@ class Causes:
         elif write.type == "ADDED":
             self.gone.discard(key)
         else:
-            old, new = field(write.before, "spec"), field(write.after, "spec")
-            was, now = field(old, "replicas"), field(new, "replicas")
+            old, new = dig(write.before, "spec"), dig(write.after, "spec")
+            was, now = dig(old, "replicas"), dig(new, "replicas")
             if isinstance(was, int) and isinstance(now, int) and now < was:
                 self.surplus[write.uid] = (self.count(write.uid, write.at) + was - now, write.at)
             if (
                 kind in ("StatefulSet", "DaemonSet")
-                and field(old, "template") != field(new, "template")
-                and field(new, "updateStrategy", "type") != "OnDelete"
+                and dig(old, "template") != dig(new, "template")
+                and dig(new, "updateStrategy", "type") != "OnDelete"
             ):
                 self.new_template[write.uid] = write.at
 
@@ -170,7 +173,7 @@ class Causes:
             self.surplus[uid] = (count - 1, self.surplus[uid][1])
             return True
         try:
-            created = datetime.fromisoformat(field(write.state, "metadata", "creationTimestamp"))
+            created = datetime.fromisoformat(dig(write.state, "metadata", "creationTimestamp"))
             # The timestamp lacks fractions of a second, so a replacement can seem to be older.
             return created < self.new_template[uid].replace(microsecond=0)
         except (KeyError, TypeError, ValueError):

@@ -26,13 +26,13 @@ const category = (entry) => entry.action === "terminating" ? "deleted" : entry.a
 const classes = (entry) => category(entry) + (entry.noise ? " noise" : "");
 
 function named(label) {
-  const space = label.indexOf(" ");
+  const space = label.indexOf(" ", label.startsWith("Helm release ") ? 5 : 0);
   return [element("span", "kind", label.slice(0, space)), label.slice(space)];
 }
 
 function isShown(entry, words) {
   entry.text ??= [data.lanes[entry.lane], entry.kind, entry.name, entry.managers, entry.notes,
-    ...entry.lines].join("\n").toLowerCase();
+    entry.change ? `change:${entry.change}` : "", ...entry.lines].join("\n").toLowerCase();
   return entry.at >= view.from && entry.at <= view.to && byId(category(entry)).checked
     && (!entry.noise || byId("noise").checked) && ["", entry.kind].includes(byId("kind").value)
     && words.every((word) => entry.text.includes(word));
@@ -68,26 +68,41 @@ function laneRow(lane, entries) {
     const mark = track.appendChild(element("i", `mark ${classes(entry)}`));
     mark.classList.toggle("dependent", !entry.isOwner);
     mark.style.left = position(entry.at);
-    mark.title = `${dateTime(entry.at)} ${entry.kind} ${entry.name} ${entry.action}`;
+    mark.title = `${dateTime(entry.at)} ${entry.kind} ${entry.name} `
+      + (entry.action === "health" ? entry.notes : entry.action);
     mark.addEventListener("click", () => choose(lane, entry));
   }
   const row = element("div", lane === view.lane ? "row chosen" : "row", label, track);
   return Object.assign(row, { lane });
 }
 
+function undoCommand(change) {
+  const command = element("code", "", `storectl undo ${change}`);
+  const copy = element("button", "more", "Copy");
+  copy.addEventListener("click", () => {
+    getSelection().selectAllChildren(command);
+    navigator.clipboard?.writeText(command.textContent).then(() => copy.textContent = "Copied");
+  });
+  return element("p", "undo", "To take back the whole change: ", command, copy);
+}
+
 function card(entry) {
+  const isHealth = entry.action === "health";
   const lane = data.lanes[entry.lane];
   const details = [entry.managers && `by ${entry.managers}`, entry.isOwner ? "" : `of ${lane}`,
-    entry.notes].filter(Boolean).join(" · ");
+    isHealth ? "" : entry.notes, entry.change && `change ${entry.change}`]
+    .filter(Boolean).join(" · ");
   const time = element("time", "", dateTime(entry.at).slice(isOneDay ? 11 : 5));
   time.title = `${dateTime(entry.at)} ${zone}, revision ${entry.revision}`;
   const result = element("details", classes(entry), element("summary", "", time,
     element("b", "", ...named(entry.isOwner ? lane : `${entry.kind} ${entry.name}`)),
-    element("span", "action", entry.action), element("span", "detail", details)));
+    element("span", "action", isHealth ? entry.notes : entry.action),
+    element("span", "detail", details)));
   const lines = entry.lines.length ? entry.lines : ["  No fields to show."];
   result.append(element("pre", "",
     ...lines.map((line) => element("div", LINE_CLASSES[line[0]] ?? "", line))));
-  result.open = entry === view.entry || (entry.action === "modified" && lines.length <= 40);
+  if (entry.change) result.append(undoCommand(entry.change));
+  result.open = !isHealth && (entry === view.entry || (entry.isDiff && lines.length <= 40));
   result.classList.toggle("chosen", entry === view.entry);
   return result;
 }

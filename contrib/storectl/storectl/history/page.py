@@ -13,7 +13,9 @@ from string import Template
 
 from storectl.errors import CommandError, Exit
 from storectl.files import write_file
+from storectl.history.entries import HEALTH
 from storectl.history.report import Report
+from storectl.history.text import symptom_of
 from storectl.output import printable
 
 POLICY = (
@@ -39,11 +41,15 @@ def content(report: Report) -> dict[str, object]:
             "isOwner": entry.identity == lane,
             "action": entry.action,
             "managers": printable(", ".join(entry.managers)),
-            "notes": printable("; ".join(entry.notes)),
+            "notes": printable(
+                symptom_of(entry) if entry.action == HEALTH else "; ".join(entry.notes)
+            ),
+            "change": entry.change,
+            "isDiff": entry.is_diff,
             "noise": entry.noise,
             "lines": [printable(line) for line in entry.lines],
         }
-        for lane, entry in report.chronological()
+        for lane, entry in report.chronological(health=True)
     ]
     return {
         "title": printable(query.title),

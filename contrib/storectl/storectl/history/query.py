@@ -40,7 +40,7 @@ class Query:
     selector: str | None
     since: datetime | None
     until: datetime
-    limit: int  # of the writes to read
+    limit: int | None  # of the writes to read
     shows_noise: bool
 
     @property

@@ -1,17 +1,22 @@
-"""Builds a timeline: its entries in one lane per top-level owner, and what it leaves out."""
+"""Builds a timeline: its entries in one lane per owner or Helm release, and what it leaves out."""
 
 from collections import defaultdict
 from dataclasses import dataclass
 from datetime import datetime
 
 from storectl.database import Session
-from storectl.history import coverage
+from storectl.history import coverage, lookup
+from storectl.history.changes import PAUSE
 from storectl.history.coverage import timestamp
-from storectl.history.entries import Collector, Entry, Noise, Owners, owner_identity
+from storectl.history.entries import HEALTH, Collector, Entry, Noise, Owners, owner_identity
 from storectl.history.query import Query
 from storectl.history.writes import Identity, Reader, controller
+from storectl.kube import helm
+from storectl.kube.objects import dig
 
 MAX_OWNER_LEVELS = 8
+RELEASE = "Release"  # with this group, the kind of a lane that has a Helm release
+HELM = "helm.sh"
 
 HIDDEN = {
     Noise.STATUS: "status update{s}",
@@ -21,7 +26,7 @@ HIDDEN = {
 }
 OWNERS = """
     SELECT {origin} AS origin, api_group, kind, coalesce(o.namespace, '') AS namespace, name,
-        object #> '{{metadata,ownerReferences}}' AS owners
+        object -> 'metadata' #- '{{managedFields}}' AS metadata
     FROM store.{table} AS o
     JOIN unnest(%s::text[], %s::text[], %s::text[]) AS w (kind, namespace, name) USING (kind, name)
     WHERE o.namespace = w.namespace
@@ -43,7 +48,7 @@ class Report:
 
     @property
     def summary(self) -> str:
-        count = sum(map(len, self.lanes.values()))
+        count = len({entry.change or id(entry) for _, entry in self.chronological()})
         text = f"{count or 'No'} change{'s' * (count != 1)}"
         if self.warnings:
             text += " in the part of the history that could be read"
@@ -58,9 +63,10 @@ class Report:
             text += f". Hidden: {', '.join(hidden)}; --all shows them"
         return f"{text}."
 
-    def chronological(self) -> list[tuple[Identity, Entry]]:
+    def chronological(self, *, health: bool = False) -> list[tuple[Identity, Entry]]:
         pairs = ((lane, entry) for lane, entries in self.lanes.items() for entry in entries)
-        return sorted(pairs, key=lambda pair: pair[1].revision)
+        wanted = (pair for pair in pairs if health or pair[1].action != HEALTH)
+        return sorted(wanted, key=lambda pair: pair[1].revision)
 
     def labels(self) -> dict[Identity, str]:
         """Name the lanes, with only those parts that the query leaves open."""
@@ -72,20 +78,45 @@ class Report:
         labels = {}
         for lane in self.lanes:
             kind = lane.kind + f".{lane.group}" * bool(lane.group and len(groups[lane.kind]) > 1)
+            if (lane.group, lane.kind) == (HELM, RELEASE):
+                kind = "Helm release"
             namespace = f"{lane.namespace}/" if has_namespaces and lane.namespace else ""
             labels[lane] = f"{kind} {namespace}{lane.name}" + f" ({lane.origin})" * has_origins
         return labels
 
 
-def look_up_owners(session: Session, query: Query, wanted: set[Identity]) -> Owners:
+def look_up_owners(session: Session, collector: Collector, wanted: set[Identity]) -> Owners:
     """Owners that did not change in the period have their own owners in their current state."""
     found: Owners = dict.fromkeys(wanted)
-    origin, table = ("origin", "objects") if query.reads_keys(session) else ("'sql'", "resources")
+    reads_keys = collector.query.reads_keys(session)
+    origin, table = ("origin", "objects") if reads_keys else ("'sql'", "resources")
     columns = [list(column) for column in zip(*(each[2:] for each in wanted), strict=True)]
     for row in session.rows(OWNERS.format(origin=origin, table=table), *columns):
-        *parts, references = row.values()
-        found[Identity(*parts)] = owner_identity(Identity(*parts), controller(references))
+        *parts, metadata = row.values()
+        identity = Identity(*parts)
+        found[identity] = owner_identity(identity, controller(dig(metadata, "ownerReferences")))
+        collector.releases.setdefault(identity, helm.release_of({"metadata": metadata}))
     return found
+
+
+def assign_changes(session: Session, collector: Collector) -> None:
+    wanted = [e for e in collector.entries if e.action != HEALTH and not e.noise]
+    if wanted:
+        times, positions = [e.at for e in wanted], [e.position for e in wanted]
+        origin = collector.query.origin
+        found = lookup.changes_of(session, origin, positions, min(times), max(times) + PAUSE)
+        for entry in wanted:
+            entry.change = found[entry.position].id if entry.position in found else None
+
+
+def lane_of(entry: Entry, collector: Collector, namespaces: dict[object, Identity]) -> Identity:
+    """What was deleted with a namespace is in the lane of that namespace."""
+    top = entry.top or entry.identity
+    if namespace := namespaces.get((entry.change, top.namespace)):
+        return namespace
+    record = helm.record_of(*top[1:])
+    release = record.release if record else collector.releases.get(top)
+    return Identity(top.origin, HELM, RELEASE, *release) if release else top
 
 
 def arrange(session: Session, collector: Collector) -> dict[Identity, list[Entry]]:
@@ -94,13 +125,20 @@ def arrange(session: Session, collector: Collector) -> dict[Identity, list[Entry
     unknown = {entry.owner for entry in collector.entries if entry.owner}
     for _ in range(MAX_OWNER_LEVELS):
         if unknown := unknown - owners.keys():
-            owners |= look_up_owners(session, collector.query, unknown)
+            owners |= look_up_owners(session, collector, unknown)
         parents = [owners.get(top) for top in tops]
         tops = [parent or top for parent, top in zip(parents, tops, strict=True)]
         unknown = {parent for parent in parents if parent}
+    namespaces: dict[object, Identity] = {
+        (entry.change, entry.identity.name): entry.identity
+        for entry in collector.entries
+        if entry.change and entry.identity.kind == "Namespace"
+        if entry.action in ("terminating", "deleted")
+    }
     lanes = defaultdict(list)
     for top, entry in zip(tops, collector.entries, strict=True):
-        lanes[top].append(entry)
+        entry.top = top
+        lanes[lane_of(entry, collector, namespaces)].append(entry)
     return dict(lanes)
 
 
@@ -137,5 +175,6 @@ def build(session: Session, query: Query) -> Report:
             reason = f"only the newest {query.limit} writes were read (--limit)"
             warnings.append(omission(reason, reader.newest_unread["at"]))
         has_mirror = coverage.has_mirror(session, origins)
+        assign_changes(session, collector)
         lanes = arrange(session, collector)
         return Report(query, lanes, dict(+collector.hidden), warnings, has_mirror)

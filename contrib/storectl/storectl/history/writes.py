@@ -19,13 +19,15 @@ from psycopg2.extensions import AsIs
 from storectl.database import Row, Session
 from storectl.history.diff import Object
 from storectl.history.query import Query, bind
+from storectl.kube.objects import dig
 
 FETCH_ROWS = 50
 MAX_DEPTH = 130  # the limit of SQL resources is 128, but an etcd client can store anything
 DECODER = json.JSONDecoder(parse_float=Decimal)
 
 KEY_ROWS = """(SELECT * FROM store.key_history
-    WHERE kind IS NOT NULL AND origin <> 'sql' AND origin = coalesce(%(origin)s, origin))"""
+    WHERE kind IS NOT NULL AND origin <> 'sql' AND origin = coalesce(%(origin)s, origin)
+        AND %(condition)s)"""
 SQL_ROWS = "(SELECT *, resource_version AS revision FROM store.state_history)"
 
 # The new value is in store.keys or in the key's next event.
@@ -53,13 +55,21 @@ SQL_WRITES = """
 """
 WITHOUT_STATUS = """%(state)s - 'status' #- '{metadata,resourceVersion}'
     #- '{metadata,managedFields}' #- '{metadata,generation}'"""
-# Most writes change only the status.  Their objects stay on the server.
+# What history/health.py looks at.
+HEALTH = """ARRAY[jsonb_path_query_array(%(state)s, '$.status.**.reason'),
+    jsonb_path_query_array(%(state)s, '$.status.conditions[*].status'),
+    jsonb_path_query_array(%(state)s, '$.status.**.restartCount'),
+    %(state)s #> '{status,phase}', %(state)s #> '{status,loadBalancer}']"""
+# Most writes change only the status.  Their objects stay on the server, unless the health changes.
 WRITES = """
     SELECT at, revision, ordinal, origin, api_group, kind, coalesce(namespace, '') AS namespace,
         name, type, is_status, %(is_selected)s AS is_selected,
-        CASE WHEN %(with_status)s OR NOT is_status THEN before::text END AS before,
-        CASE WHEN %(with_status)s OR NOT is_status THEN after::text END AS after
-    FROM (SELECT *, (NOT after ? 'unreadable' AND %(before)s = %(after)s) IS TRUE AS is_status
+        CASE WHEN %(with_status)s OR NOT is_status THEN before::text
+            WHEN is_health THEN (before - 'spec' #- '{metadata,managedFields}')::text END AS before,
+        CASE WHEN %(with_status)s OR NOT is_status THEN after::text
+            WHEN is_health THEN (after - 'spec' #- '{metadata,managedFields}')::text END AS after
+    FROM (SELECT *, (NOT after ? 'unreadable' AND %(before)s = %(after)s) IS TRUE AS is_status,
+            %(is_health)s AS is_health
         FROM (%(writes)s OFFSET 0) AS w OFFSET 0) AS w
 """
 # store.matches() refuses what is invalid in a SQL resource, so it gets only the valid labels.
@@ -76,19 +86,17 @@ IS_SELECTED = """EXISTS (SELECT FROM unnest(ARRAY[before, after]) AS state
         %(selector)s)))"""
 
 
+class Position(NamedTuple):
+    revision: int
+    ordinal: int
+
+
 class Identity(NamedTuple):
     origin: str
     group: str
     kind: str
     namespace: str
     name: str
-
-
-def field(value: Any, *path: str) -> Any:
-    """Return None for a missing field.  Stored objects can have any shape."""
-    for name in path:
-        value = value.get(name) if isinstance(value, dict) else None
-    return value
 
 
 def maps(value: Any) -> list[Object]:
@@ -110,6 +118,11 @@ class Write:
     after: Object | None
     is_status: bool = False
     is_selected: bool = True
+    ordinal: int = 0
+
+    @property
+    def position(self) -> Position:
+        return Position(self.revision, self.ordinal)
 
     @property
     def state(self) -> Object:
@@ -117,19 +130,19 @@ class Write:
 
     @property
     def uid(self) -> str:
-        return str(field(self.state, "metadata", "uid") or self.identity)
+        return str(dig(self.state, "metadata", "uid") or self.identity)
 
     @property
     def owner(self) -> Object | None:
-        return controller(field(self.state, "metadata", "ownerReferences"))
+        return controller(dig(self.state, "metadata", "ownerReferences"))
 
     @property
     def was_terminating(self) -> bool:
-        return bool(field(self.before, "metadata", "deletionTimestamp"))
+        return bool(dig(self.before, "metadata", "deletionTimestamp"))
 
     @property
     def begins_deletion(self) -> bool:
-        is_terminating = self.before and field(self.after, "metadata", "deletionTimestamp")
+        is_terminating = self.before and dig(self.after, "metadata", "deletionTimestamp")
         return bool(self.type == "DELETED" or is_terminating) and not self.was_terminating
 
 
@@ -150,17 +163,28 @@ def parse(text: str | None) -> Object | None:
 
 
 class Reader:
-    """Reads the newest query.limit writes, other than those of skipped kinds."""
+    """Reads the newest query.limit writes, other than those of skipped kinds.
 
-    def __init__(self, session: Session, query: Query) -> None:
+    A condition replaces the query's objects and period.  "key_condition" applies only to keys.
+    """
+
+    def __init__(
+        self,
+        session: Session,
+        query: Query,
+        condition: AsIs | None = None,
+        key_condition: str = "true",
+    ) -> None:
         self.session = session
         self.query = query
+        self.reads_health = condition is None
         self.sources: list[tuple[AsIs, str]] = []
         if query.reads_sql(session):
             self.sources.append((AsIs(SQL_ROWS), SQL_WRITES))
         if query.reads_keys(session):
-            self.sources.append((bind(session, KEY_ROWS, origin=query.origin), KEY_WRITES))
-        self.in_period = bind(
+            rows = bind(session, KEY_ROWS, origin=query.origin, condition=AsIs(key_condition))
+            self.sources.append((rows, KEY_WRITES))
+        self.in_period = condition or bind(
             session,
             "%(objects)s AND at > %(since)s AND at <= %(until)s",
             objects=query.objects(session),
@@ -173,7 +197,7 @@ class Reader:
         self.newest_unread = self.find_newest_unread()
 
     def find_newest_unread(self) -> Row | None:
-        if not self.sources:
+        if not self.sources or self.query.limit is None:
             return None
         parts = (
             f"SELECT revision, ordinal, at FROM {rows} AS r"
@@ -200,18 +224,21 @@ class Reader:
         if unread := self.newest_unread:
             wanted += f" AND (revision, ordinal) > ({unread['revision']}, {unread['ordinal']})"
         matches = bind(session, IS_SELECTED, selector=query.selector, label=LABEL)
+        old, new = (bind(session, HEALTH, state=AsIs(state)) for state in ("before", "after"))
         statement = bind(
             session,
             WRITES,
             writes=bind(session, writes, rows=rows, wanted=AsIs(wanted)),
             before=bind(session, WITHOUT_STATUS, state=AsIs("before")),
             after=bind(session, WITHOUT_STATUS, state=AsIs("after")),
+            is_health=AsIs(f"{old} <> {new}") if self.reads_health else False,
             with_status=query.shows_noise,
             is_selected=matches if query.selector else True,
         )
         session.rows(f"DECLARE {cursor} NO SCROLL CURSOR FOR {statement}")
         while page := session.rows(f"FETCH {FETCH_ROWS} FROM {cursor}"):
             yield from page
+        session.rows(f"CLOSE {cursor}")
 
     def __iter__(self) -> Iterator[Write]:
         cursors = (self.fetch(f"writes_{n}", *source) for n, source in enumerate(self.sources))
@@ -220,4 +247,5 @@ class Reader:
             yield Write(
                 *(row["at"], row["revision"], Identity(*identity(row)), row["type"]),
                 *(parse(row["before"]), parse(row["after"]), row["is_status"], row["is_selected"]),
+                ordinal=row["ordinal"],
             )

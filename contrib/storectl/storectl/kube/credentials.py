@@ -24,6 +24,7 @@ SERVICE_ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 @dataclass(frozen=True)
 class Endpoint:
     context: str
+    namespace: str  # of the context
     server: str
     is_verified: bool
     pool: Any
@@ -36,7 +37,12 @@ def add_arguments(parser: ArgumentParser, purpose: str) -> None:
     parser.add_argument("--context", help="context of the kubeconfig (default: the current one)")
 
 
-def service_account() -> tuple[str, Entry, Entry]:
+def default_kubeconfig() -> str:
+    """Return the files that kubectl reads."""
+    return os.environ.get("KUBECONFIG") or "~/.kube/config"
+
+
+def service_account() -> tuple[Entry, Entry, Entry]:
     """Return the context, the cluster and the user that a kubeconfig for this Pod would have."""
     host, port = (os.environ.get(f"KUBERNETES_SERVICE_{part}") for part in ("HOST", "PORT"))
     if not (host and port):
@@ -44,8 +50,9 @@ def service_account() -> tuple[str, Entry, Entry]:
         raise CommandError(message, "Outside a Pod, give --kubeconfig a file.")
     server = f"https://[{host}]:{port}" if ":" in host else f"https://{host}:{port}"
     cluster = {"server": server, "certificate-authority": "ca.crt"}
+    path = SERVICE_ACCOUNT / "namespace"
     return (
-        IN_CLUSTER,
+        Entry(path, IN_CLUSTER, {"namespace": path.read_text().strip() if path.exists() else ""}),
         Entry(SERVICE_ACCOUNT / "ca.crt", IN_CLUSTER, cluster),
         Entry(SERVICE_ACCOUNT / "token", IN_CLUSTER, {"tokenFile": "token"}),
     )
@@ -89,7 +96,7 @@ def impersonation(user: Entry) -> Headers:
     return [(f"Impersonate-{name}", value) for name, value in headers if value]
 
 
-def open_endpoint(context: str, cluster: Entry, user: Entry) -> Endpoint:
+def open_endpoint(context: Entry, cluster: Entry, user: Entry) -> Endpoint:
     # Messages name the server, so it must not keep a "USER:PASSWORD@".
     server = re.sub(r"^(\w+://)?[^/]*@", r"\1", cluster.text("server")).rstrip("/")
     if not server:
@@ -111,7 +118,8 @@ def open_endpoint(context: str, cluster: Entry, user: Entry) -> Endpoint:
         server_name=cluster.text("tls-server-name"),
         proxy=cluster.text("proxy-url") or proxies.from_environment(server),
     )
-    return Endpoint(context, server, is_verified, pool, headers)
+    namespace = context.text("namespace") or "default"
+    return Endpoint(context.name, namespace, server, is_verified, pool, headers)
 
 
 def load(path: str, context: str | None) -> Endpoint:

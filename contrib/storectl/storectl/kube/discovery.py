@@ -14,8 +14,13 @@ class Resource:
     plural: str
     namespaced: bool
     verbs: frozenset[str]
+    namespace: str = ""  # if set, this stands only for the objects in that namespace
 
     def __str__(self) -> str:
+        return f"{self.name} in namespace {self.namespace}" if self.namespace else self.name
+
+    @property
+    def name(self) -> str:
         return f"{self.plural}.{self.group}" if self.group else self.plural
 
     @property
@@ -23,6 +28,7 @@ class Resource:
         return f"{self.group}/{self.version}" if self.group else self.version
 
     def path(self, namespace: str | None = None, name: str | None = None) -> str:
+        namespace = namespace or self.namespace
         parts = ["apis", self.group] if self.group else ["api"]
         parts += [self.version, *(["namespaces", namespace] if namespace else []), self.plural]
         return "".join(f"/{quote(part, safe='')}" for part in [*parts, name] if part)

@@ -79,8 +79,8 @@ def find(documents: dict[Path, dict[str, Any]], kind: str, name: str) -> Entry |
     return None
 
 
-def select(paths: str, context_name: str | None) -> tuple[str, Entry, Entry]:
-    """Return a context's name, cluster and user.  An anonymous user has no fields."""
+def select(paths: str, context_name: str | None) -> tuple[Entry, Entry, Entry]:
+    """Return a context with its cluster and user.  An anonymous user has no fields."""
     files = [Path(os.path.expanduser(part)) for part in paths.split(os.pathsep) if part]
     documents = {file: read(file) for file in files if file.exists()}
     if not documents:
@@ -98,4 +98,4 @@ def select(paths: str, context_name: str | None) -> tuple[str, Entry, Entry]:
         raise CommandError(f"{paths} has no current context", "Use --context.")
     context = require("context", str(current))
     user = find(documents, "user", context.text("user")) or Entry(context.file, "", {})
-    return context.name, require("cluster", context.text("cluster")), user
+    return context, require("cluster", context.text("cluster")), user

@@ -1,7 +1,11 @@
 """Secrets whose values a mirror did not store."""
 
-from storectl.kube.client import Object
-from storectl.secrecy import COPIES, is_safe
+from collections.abc import Iterator
+from typing import Any
+
+from storectl.kube import helm
+from storectl.kube.objects import Object, dig
+from storectl.secrecy import COPIES, VALUE_FIELDS, is_safe
 
 # Begins each value of "data".  It is not base64, so no API server accepts such a Secret.
 REDACTED = "(redacted"
@@ -9,7 +13,8 @@ REDACTED_ANNOTATION = "(redacted)"
 
 
 def annotations_of(secret: Object) -> dict[str, str]:
-    return (secret.get("metadata") or {}).get("annotations") or {}
+    found = dig(secret, "metadata", "annotations")
+    return found if isinstance(found, dict) else {}
 
 
 def redact_annotations(secret: Object) -> Object:
@@ -27,6 +32,40 @@ def redacted_annotations(secret: Object) -> list[str]:
     return [name for name, value in annotations_of(secret).items() if value == REDACTED_ANNOTATION]
 
 
-def is_redacted(secret: Object) -> bool:
-    has_marker = any(str(v).startswith(REDACTED) for v in (secret.get("data") or {}).values())
-    return has_marker or bool(redacted_annotations(secret))
+def secrets_in(value: Object) -> Iterator[Object]:
+    """Yield an object if it is a Secret or Helm's record, or else the Secrets that it embeds."""
+    pending: list[Any] = [value]
+    while pending:
+        each = pending.pop()
+        if isinstance(each, list):
+            pending += each
+        elif isinstance(each, dict):
+            if each.get("kind") == "Secret" or (each is value and helm.is_record(each)):
+                yield each
+            else:
+                pending += each.values()
+
+
+def redact_embedded(value: Object) -> Object:
+    """Redact an object that is no Secret, in place.  The markers change with its content."""
+    version = dig(value, "metadata", "generation") or dig(value, "metadata", "resourceVersion")
+    marker, has_values = f"{REDACTED} at version {version})", False
+    for secret in secrets_in(value):
+        for name in (name for name in VALUE_FIELDS if secret.get(name)):
+            values, has_values = secret[name], True
+            secret[name] = dict.fromkeys(values, marker) if isinstance(values, dict) else marker
+        if annotations_of(secret):
+            secret["metadata"] = redact_annotations(secret)["metadata"]
+    for name in COPIES if has_values else ():
+        annotations_of(value).pop(name, None)
+    return value
+
+
+def has_marker(secret: Object) -> bool:
+    fields = (secret.get(name) for name in VALUE_FIELDS)
+    values = (v for each in fields for v in (each.values() if isinstance(each, dict) else [each]))
+    return any(str(v).startswith(REDACTED) for v in values) or bool(redacted_annotations(secret))
+
+
+def is_redacted(value: Object) -> bool:
+    return any(map(has_marker, secrets_in(value)))

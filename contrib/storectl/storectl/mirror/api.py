@@ -12,6 +12,7 @@ from argparse import ArgumentParser, ArgumentTypeError, Namespace
 from storectl.errors import CommandError, Exit
 from storectl.kube import credentials
 
+OPTIONS = ("context", "helm_values", "kinds", "namespaces", "secret_values", "skip_kinds")
 ETCD_OPTIONS = (
     "advance_revisions",
     "cutover",
@@ -30,6 +31,12 @@ def names(text: str) -> list[str]:
     return found
 
 
+def namespaces(text: str) -> list[str]:
+    if not all(re.fullmatch(r"[a-z0-9][-a-z0-9]{0,62}", name) for name in text.split(",")):
+        raise ArgumentTypeError("expected names such as shop,pay")
+    return text.split(",")
+
+
 def add_arguments(parser: ArgumentParser) -> None:
     credentials.add_arguments(parser, "mirror a cluster through its API server, into --origin")
     add = parser.add_argument_group("with --kubeconfig").add_argument
@@ -38,7 +45,12 @@ def add_arguments(parser: ArgumentParser) -> None:
         ("--skip-kinds", "leave these out"),
     ):
         add(flag, metavar="PLURAL[.GROUP],...", type=names, action="extend", default=[], help=text)
-    add("--secret-values", action="store_true", help="store the values of Secrets, unencrypted")
+    text = "only these, for a user who may not list objects in all namespaces"
+    add("--namespaces", metavar="NAME,...", type=namespaces, action="extend", default=[], help=text)
+    parser.set_defaults(wide_kinds=[])  # "storectl record" exempts these from --namespaces
+    text = "store the values of Helm's release records, unencrypted"
+    add("--helm-values", action="store_true", help=text)
+    add("--secret-values", action="store_true", help="store those of all Secrets, unencrypted")
 
 
 def prefix_of(origin: bytes | None) -> bytes:

@@ -15,9 +15,10 @@ from storectl.database import connect, describe
 from storectl.errors import CommandError
 from storectl.etcd.client import shown
 from storectl.etcd.messages import put
+from storectl.kube import helm
 from storectl.kube.client import Client
 from storectl.kube.discovery import Resource, discover
-from storectl.kube.redaction import redact_annotations
+from storectl.kube.redaction import is_redacted, redact_annotations
 from storectl.mirror.api_kinds import DEFINING, Kinds, is_wanted, unmatched
 from storectl.mirror.api_objects import Redactor, Renderer, is_secret
 from storectl.mirror.api_reader import Reader
@@ -81,25 +82,32 @@ class ApiFollower:
             message = f'no kind matches "{unknown[0]}"; nothing was deleted from the copy'
             raise CommandError(message, 'Use the column NAME of "kubectl api-resources".')
         if not self.options.relist:
-            message = f"the copy has {dropped}, which --kinds or --skip-kinds leaves out"
+            message = (
+                f"the copy has {dropped}, which --kinds, --skip-kinds or --namespaces leaves out"
+            )
             raise CommandError(message, "Add --relist to delete them from the copy.")
 
     def redact(self, resource: Resource) -> None:
         """Remove stored values without the source's help: it may now forbid Secrets."""
         target, pending = self.target, Position(resource, is_redacted=False)
-        renderer = Renderer(self.prefix, resource, target.max_bytes - RESERVED_BYTES, Redactor(()))
+        redactor = Redactor((), keeps_records=self.options.helm_values)
+        renderer = Renderer(self.prefix, resource, target.max_bytes - RESERVED_BYTES, redactor)
         target.advance(Change(pending, gap=Gap("relist")))
         for secret in target.objects(resource):
             rendered = renderer.render(secret)
             target.advance(Change(pending, put(rendered.key, value=rendered.value)))
         target.advance(Change(replace(pending, is_redacted=True)))
 
-    def redact_stored_annotations(self, position: Position) -> None:
-        """An earlier release kept more annotations, and a Secret may never change again."""
-        target = self.target
+    def redact_remains(self, position: Position) -> None:
+        """An earlier release kept more annotations, and an earlier run may have kept records."""
+        target, redactor = self.target, Redactor((), keeps_records=self.options.helm_values)
         renderer = Renderer(self.prefix, position.resource, target.max_bytes - RESERVED_BYTES, None)
         for secret in target.objects(position.resource):
-            if (redacted := redact_annotations(secret)) != secret:
+            if helm.is_record(secret) and not (is_redacted(secret) or self.options.secret_values):
+                redacted = redactor.redact(secret)
+            else:
+                redacted = redact_annotations(secret)
+            if redacted != secret:
                 rendered = renderer.render(redacted)
                 target.advance(Change(position, put(rendered.key, value=rendered.value)))
 
@@ -111,12 +119,12 @@ class ApiFollower:
             self.check_resumption()
         else:
             self.target.check_unused()
-            target.open_gap("initial copy")
+            target.begin()
         state = target.state
         state.owner, state.source_prefix = self.owner, API_SOURCE
         for position in target.positions().values():
             if position.is_redacted:
-                self.redact_stored_annotations(position)
+                self.redact_remains(position)
             if not is_wanted(position.resource, self.options):
                 progress(f"deleting {position.resource} from the copy")
                 target.remove_kind(Removal(position.resource, Gap("removed kind")))
@@ -142,7 +150,8 @@ class ApiFollower:
             return
         resource = item.position.resource
         if item.op and target.now() - target.state.synced_at > DELAY_SECONDS:
-            target.note_gap(Gap("delay"))
+            is_late = target.now() - target.parts.last_current(resource).time > DELAY_SECONDS
+            target.note_gap(Gap("delay"), resource if is_late else None)
         target.advance(item)
         self.versions[str(resource)] = item.position.version
         if item.op and resource.kind in DEFINING:
@@ -152,9 +161,9 @@ class ApiFollower:
         """Return the readers that count.  One that has copied before is never just skipped."""
         readers = []
         for name, reader in sorted(self.kinds.readers.items(), reverse=True):
-            problem, is_skipped = reader.problem, reader.is_skipped
+            problem, is_skipped, kind = reader.problem, reader.is_skipped, reader.resource.name
             effect = f"skipping {name}" if is_skipped else f"{name} are stale"
-            advice = "" if is_skipped else f"; to drop them, use --skip-kinds {name} --relist"
+            advice = "" if is_skipped else f"; to drop them, use --skip-kinds {kind} --relist"
             self.kinds.report(name, problem and f"{effect}: {problem}{advice}")
             if is_skipped:
                 continue
@@ -165,6 +174,17 @@ class ApiFollower:
             self.target.note_stale(stale)
         return readers
 
+    def note_current(
+        self, settled: dict[Resource, float], readers: list[Reader], confirmed_at: float
+    ) -> None:
+        """Tell the target which kinds have no gap.  "settled" has the time that each one covers."""
+        recent = time.time() - HEARTBEAT_SECONDS
+        current = {r: at for r, at in settled.items() if at > recent and self.versions.get(str(r))}
+        if confirmed_at > recent:
+            behind = [reader.resource for reader in readers if reader.resource not in current]
+            at = min([confirmed_at, *current.values()]) + self.target.clock_offset
+            self.target.parts.update(current, behind, at)
+
     def step(self) -> None:
         kinds, target = self.kinds, self.target
         if kinds.error:
@@ -174,25 +194,30 @@ class ApiFollower:
         confirmed_at = self.source.confirmed_at if kinds.is_discovered else 0
         readers = self.note_problems()
         synced_at = min([confirmed_at, *(reader.current_at() for reader in readers)])
-        is_verified = not any(reader.needs_comparison() for reader in readers)
-        is_whole = not any(reader.repair or reader.problem for reader in readers)
+        unverified = [reader.resource for reader in readers if reader.needs_comparison()]
+        settled = {r.resource: r.current_at() for r in readers if not (r.repair or r.problem)}
+        # A mirror that may read no kind must not look as if it followed the cluster.
+        is_whole = 0 < len(settled) == len(readers)
         for item in kinds.queue.take():
             self.apply(item)
 
         numbers = [int(v) for v in self.versions.values() if v.isdecimal() and len(v) <= 18]
         target.state.revision = max(numbers, default=target.state.revision)
         is_whole = is_whole and all(self.versions.values())  # no list is half written
-        if not is_verified:
-            target.note_gap(Gap(UNVERIFIED))
+        for resource in unverified:
+            target.note_gap(Gap(UNVERIFIED), resource)
+            settled.pop(resource, None)
+        self.note_current(settled, readers, confirmed_at)
         if is_whole and synced_at:
             target.state.synced_at = max(target.state.synced_at, synced_at + target.clock_offset)
         if not is_whole or time.time() - synced_at >= HEARTBEAT_SECONDS:
             target.fall_behind()
-        elif is_verified:
+        elif not unverified:
             target.end_gap()
             self.report(len(readers), synced_at)
         # A mirror that never synchronized shows as stalled only if it stops writing.
-        is_alive = target.state.synced_at or time.time() - confirmed_at < HEARTBEAT_SECONDS
+        is_copying = readers and time.time() - confirmed_at < HEARTBEAT_SECONDS
+        is_alive = target.state.synced_at or is_copying
         is_due = abs(target.now() - target.state.updated_at) >= HEARTBEAT_SECONDS and is_alive
         if target.batch or is_due or gap != target.state.gap:
             target.commit()

@@ -30,7 +30,7 @@ PROBE_SECONDS = 1
 
 def matches(resource: Resource, patterns: list[str]) -> bool:
     """As in kubectl, "secrets" means those of the core group, and "deployments" any."""
-    names = {str(resource)} | ({resource.plural} - CORE_PLURALS)
+    names = {resource.name} | ({resource.plural} - CORE_PLURALS)
     singulars = {name.replace(resource.plural, resource.kind.lower(), 1) for name in names}
     return any(p in singulars or fnmatchcase(name, p) for name in names for p in patterns)
 
@@ -39,18 +39,26 @@ def unmatched(patterns: list[str], resources: list[Resource]) -> list[str]:
     return [p for p in patterns if not any(matches(resource, [p]) for resource in resources)]
 
 
+def scopes(resource: Resource, options: Namespace) -> list[str]:
+    """Return the namespaces in which a kind is followed.  An empty name stands for all."""
+    is_limited = resource.namespaced and resource.name not in options.wide_kinds
+    return (is_limited and options.namespaces) or [""]
+
+
 def is_wanted(resource: Resource, options: Namespace) -> bool:
     if matches(resource, options.skip_kinds):
         return False
-    if str(resource) in OPTIONAL:
+    if resource.namespace not in scopes(resource, options):
+        return False
+    if resource.name in OPTIONAL:
         return matches(resource, [name for name in options.kinds if not set(name) & set("*?[")])
     # Undo recognizes the cluster by the namespace kube-system.
-    return str(resource) == "namespaces" or matches(resource, options.kinds or ["*"])
+    return resource.name == "namespaces" or matches(resource, options.kinds or ["*"])
 
 
 def is_gone(client: Client, resource: Resource) -> bool:
     """Discovery also omits a kind while its API is starting, broken or no longer served."""
-    definition = f"/apis/apiextensions.k8s.io/v1/customresourcedefinitions/{quote(str(resource))}"
+    definition = f"/apis/apiextensions.k8s.io/v1/customresourcedefinitions/{quote(resource.name)}"
     service = f"/apis/apiregistration.k8s.io/v1/apiservices/{resource.version}.{resource.group}"
     try:
         return (
@@ -93,9 +101,11 @@ class Kinds:
         return thread
 
     def start(self) -> None:
-        for position in self.target.positions().values():
-            if position.is_redacted:
-                self.redactor = Redactor(self.target.objects(position.resource))
+        positions = self.target.positions().values()
+        redacted = (each.resource for each in positions if each.is_redacted)
+        stored = (secret for resource in redacted for secret in self.target.objects(resource))
+        self.redactor = Redactor(stored, keeps_records=self.options.helm_values)
+        for position in positions:
             self.add(position, self.target.entries(position.resource))
         for function in self.probe_forever, self.discover_forever, self.compare_forever:
             self.spawn(function)
@@ -108,9 +118,9 @@ class Kinds:
 
     def add(self, position: Position, entries: dict[bytes, Entry] | None) -> None:
         resource, target = position.resource, self.target
-        redactor = self.redactor if is_secret(resource) and not self.options.secret_values else None
-        if position.is_redacted != bool(redactor):
-            position = Position(resource, bool(redactor))
+        redactor = None if self.options.secret_values else self.redactor
+        if position.is_redacted != (is_redacted := bool(redactor) and is_secret(resource)):
+            position = Position(resource, is_redacted)
         renderer = Renderer(target.prefix, resource, target.max_bytes - RESERVED_BYTES, redactor)
         reader = Reader(self.source, self.queue, renderer, position, entries, self.complete)
         reader.is_late = not self.is_discovered or self.source.failed_at > self.discovered_at
@@ -146,9 +156,12 @@ class Kinds:
         served = [r for r in found.preferred() if r.verbs >= {"list", "watch"}]
         for pattern in unmatched(self.options.kinds + self.options.skip_kinds, served):
             self.report(pattern, f'no kind matches "{pattern}"; see "kubectl api-resources"')
-        wanted = {
-            str(r): replace(r, verbs=frozenset()) for r in served if is_wanted(r, self.options)
-        }
+        scoped = (
+            replace(resource, verbs=frozenset(), namespace=namespace)
+            for resource in served
+            for namespace in scopes(resource, self.options)
+        )
+        wanted = {str(r): r for r in scoped if is_wanted(r, self.options)}
         for name, reader in self.readers.items():
             resource = wanted.get(name)
             if resource == reader.resource or reader.resource.group in broken:

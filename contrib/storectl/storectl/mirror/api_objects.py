@@ -5,16 +5,19 @@ import hmac
 import json
 import secrets
 from collections.abc import Iterable
+from dataclasses import replace
 from typing import Any, NamedTuple
 
 from storectl.keys import MAX_KEY_BYTES
+from storectl.kube import helm
 from storectl.kube.client import Object
 from storectl.kube.discovery import Resource
-from storectl.kube.redaction import REDACTED, redact_annotations
+from storectl.kube.redaction import REDACTED, redact_annotations, redact_embedded
 
 MAX_DEPTH = 128  # STORE_MAX_DEPTH
 HEAD_BYTES = 160  # of a value; they include its stamp
 IDENTIFYING_FIELDS = ("name", "namespace", "uid", "resourceVersion", "creationTimestamp")
+EMBEDDED_SECRET = b'"kind":"Secret"'
 ENCODER = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"), sort_keys=True)
 
 
@@ -35,11 +38,12 @@ class Rendered(NamedTuple):
 
 
 def directory(resource: Resource) -> bytes:
-    return f"{resource.group}/{resource.plural}/".lstrip("/").encode()
+    parts = (resource.group, resource.plural, resource.namespace)
+    return "".join(f"{part}/" for part in parts if part).encode()
 
 
 def is_secret(resource: Resource) -> bool:
-    return str(resource) == "secrets"
+    return resource.name == "secrets"
 
 
 def head(metadata: Object) -> str:
@@ -81,7 +85,8 @@ class Redactor:
     at the stored version, and can thus tell which value the marker stands for.
     """
 
-    def __init__(self, stored: Iterable[Object]) -> None:
+    def __init__(self, stored: Iterable[Object], *, keeps_records: bool = False) -> None:
+        self.keeps_records = keeps_records  # of Helm
         self.key = secrets.token_bytes(32)
         self.stored = {
             secret["metadata"]["uid"]: (secret["metadata"]["resourceVersion"], secret["data"])
@@ -108,7 +113,7 @@ class Redactor:
         return {name: aliases.get(marker, marker) for name, marker in own.items()}
 
     def redact(self, secret: Object) -> Object:
-        data = secret.get("data")
+        data = None if self.keeps_records and helm.is_record(secret) else secret.get("data")
         markers = {"data": self.markers(secret["metadata"], data)} if data else {}
         return redact_annotations(secret) | markers
 
@@ -119,10 +124,11 @@ class Renderer:
     def __init__(
         self, origin: bytes, resource: Resource, max_bytes: int, redactor: Redactor | None
     ) -> None:
-        self.prefix = origin + directory(resource)
+        self.prefix = origin + directory(replace(resource, namespace=""))
         self.type = {"apiVersion": resource.api_version, "kind": resource.kind}
         self.max_bytes = max_bytes
         self.redactor = redactor
+        self.is_secret = is_secret(resource)
 
     def name(self, metadata: Object) -> str:
         """Shorten a name that no key can hold.  RBAC objects have no limit of their own."""
@@ -135,9 +141,20 @@ class Renderer:
         path = filter(None, (metadata.get("namespace"), self.name(metadata)))
         return self.prefix + "/".join(path).encode()
 
+    def without_secrets(self, fields: Object) -> tuple[Object, bytes]:
+        if self.redactor and self.is_secret:
+            fields = self.redactor.redact(fields)
+        value = encode(fields)
+        if self.redactor and not self.is_secret:
+            is_record = helm.is_record(fields) and not self.redactor.keeps_records
+            if is_record or EMBEDDED_SECRET in value:
+                fields = redact_embedded(json.loads(value))
+                value = encode(fields)
+        return fields, value
+
     def render(self, fields: Object) -> Rendered:
-        fields = (self.redactor.redact(fields) if self.redactor else fields) | self.type
-        metadata, value = fields["metadata"], encode(fields)
+        fields, value = self.without_secrets(fields | self.type)
+        metadata = fields["metadata"]
         name, omission = self.name(metadata), ""
         if name != metadata["name"]:
             omission = "the name is too long for the store"

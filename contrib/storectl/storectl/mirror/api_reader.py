@@ -17,9 +17,10 @@ from storectl.etcd.client import shown
 from storectl.etcd.messages import delete, put
 from storectl.kube import streams
 from storectl.kube.client import ApiError
+from storectl.mirror.api_gaps import Moment
 from storectl.mirror.api_objects import Entry, Rendered, Renderer, head, stamp_of
 from storectl.mirror.api_source import JSON, METADATA, Channel, Source, is_before
-from storectl.mirror.api_target import Change, Gap, Moment, Position, Queue
+from storectl.mirror.api_target import Change, Gap, Position, Queue
 from storectl.output import warn
 
 # Each watch ends with a bookmark, and before the usual idle timeout of a load balancer.

@@ -15,19 +15,13 @@ from storectl.etcd.messages import Message, delete, put
 from storectl.keys import prefix_end
 from storectl.kube.client import Object
 from storectl.kube.discovery import Resource
+from storectl.mirror.api_gaps import Moment, Parts, combined
 from storectl.mirror.api_objects import HEAD_BYTES, Entry, directory, stamp_of
 from storectl.mirror.api_source import Stopped
-from storectl.mirror.target import UNVERIFIED, Target, size_of
+from storectl.mirror.target import Target, size_of
 
 QUEUE_BYTES = 4_000_000
 RESERVED_BYTES = 12_000  # of a request, for the object's key, its kind's record and checkpoints
-
-
-class Moment(NamedTuple):
-    """A revision of the store, and the time on its clock."""
-
-    revision: int
-    time: float
 
 
 @dataclass(frozen=True)
@@ -39,12 +33,14 @@ class Position:
     def encode(self) -> bytes:
         r = self.resource
         fields = [r.group, r.version, r.kind, r.plural, r.namespaced]
+        fields += [r.namespace] * bool(r.namespace)
         return json.dumps([fields, self.is_redacted, self.version]).encode()
 
     @staticmethod
     def decode(value: bytes) -> "Position":
-        (group, version, kind, plural, namespaced), *rest = json.loads(value)
-        return Position(Resource(group, version, kind, plural, namespaced, frozenset()), *rest)
+        (group, version, kind, plural, namespaced, *scope), *rest = json.loads(value)
+        resource = Resource(group, version, kind, plural, namespaced, frozenset(), *scope)
+        return Position(resource, *rest)
 
 
 class Gap(NamedTuple):
@@ -98,6 +94,20 @@ class Queue:
 
 
 class ApiTarget(Target):
+    def load(self) -> None:
+        super().load()
+        self.parts = Parts(self)
+
+    def begin(self) -> None:
+        """Open the gap of a new mirror."""
+        self.open_gap("initial copy")
+        self.parts = Parts(self)
+
+    def commit(self) -> None:
+        if self.state.gap:
+            self.parts.beat()
+        super().commit()
+
     def record_key(self, path: bytes) -> bytes:
         return self.key + b"\0kinds/" + path
 
@@ -132,7 +142,7 @@ class ApiTarget(Target):
 
     def advance(self, change: Change) -> None:
         if change.gap:
-            self.note_gap(change.gap)
+            self.note_gap(change.gap, change.position.resource)
         key = self.record_key(directory(change.position.resource))
         record, ops = put(key, value=change.position.encode()), [change.op] if change.op else []
         # If add() saw the record's key again, it would begin a transaction for each event.
@@ -141,17 +151,13 @@ class ApiTarget(Target):
         self.batch_bytes += size_of([record]) - size_of(filter(None, [self.batch.get(key)]))
         self.batch[key] = record
 
-    def note_gap(self, gap: Gap) -> None:
-        """The first reason stays, unless a later one says more.
-
-        Revert relies on "new kind" to mean that the other kinds were followed all along.
-        """
-        state = self.state
-        reasons = {state.gap, gap.reason} - {"", UNVERIFIED}
-        if "new kind" in reasons and reasons & {"delay", "relist", "removed kind", "repair"}:
-            state.gap = "repair" if "repair" in reasons else "relist"
-        elif gap.reason != UNVERIFIED or not state.gap:
-            self.open_gap(gap.reason)
+    def note_gap(self, gap: Gap, resource: Resource | None) -> None:
+        """Without a resource, the gap concerns no further kind."""
+        state, reason = self.state, combined(self.state.gap, gap.reason)
+        self.open_gap(reason)
+        state.gap = reason
+        if resource:
+            self.parts.note(resource, gap.reason, gap.since)
         if gap.since:
             state.gap_revision = min(state.gap_revision, gap.since.revision)
             state.gap_since = min(state.gap_since, gap.since.time)
@@ -159,21 +165,24 @@ class ApiTarget(Target):
     def note_stale(self, resources: list[Resource]) -> None:
         """Name the kind in the open gap.  The views expect up to 30 letters and spaces."""
         self.open_gap("stale")
-        name = resources[0] if len(resources) == 1 else "kinds"
+        for resource in resources:
+            self.parts.note(resource, "stale")
+        name = resources[0].name if len(resources) == 1 else "kinds"
         self.state.gap = re.sub("[^a-z]", " ", f"stale {name}")[:30].rstrip()
         self.state.synced_at = self.state.synced_at or self.now()  # its age means "stalled"
         self.state.revision = self.state.revision or 1
 
     def end_gap(self) -> None:
         if self.state.gap:
-            self.close_gap()
+            self.parts.end()
+            self.close_gap(has_parts=True)
         self.state.gap_revision = 0
 
     def remove_kind(self, removal: Removal) -> None:
         path = directory(removal.resource)
         self.commit()
         if self.has_objects(removal.resource):
-            self.note_gap(removal.gap)
+            self.note_gap(removal.gap, removal.resource)
         objects = delete(self.prefix + path, prefix_end(self.prefix + path))
         self.add([objects, delete(self.record_key(path))])
         self.commit()

@@ -195,10 +195,10 @@ class Target(EtcdCalls):
         if len(self.queue) >= FLUSH_REQUESTS or sum(map(len, self.queue)) >= FLUSH_BYTES:
             self.flush()
 
-    def encoded_state(self) -> bytes:
+    def encoded_state(self, **more: object) -> bytes:
         self.state.updated_at = self.now()
         self.state.nonce = secrets.token_hex(8)
-        return json.dumps(vars(self.state)).encode()
+        return json.dumps(vars(self.state) | more).encode()
 
     def enqueue(self, ops: Sequence[Message]) -> None:
         guard = {"target": COMPARE_VALUE, "value": self.value} if self.value else {"version": 0}
@@ -255,10 +255,10 @@ class Target(EtcdCalls):
         if self.state.gap in ("", UNVERIFIED, "delay"):
             self.state.gap = reason
 
-    def close_gap(self) -> None:
+    def close_gap(self, **more: object) -> None:
         """Keep a copy of the checkpoint as the record of its gap."""
         if self.state.gap != UNVERIFIED:
-            self.add_note(b"%d" % self.state.gap_revision, self.encoded_state())
+            self.add_note(b"%d" % self.state.gap_revision, self.encoded_state(**more))
         self.state = replace(self.state, gap="", gap_revision=0, gap_since=0)
 
     def remove(self) -> None:

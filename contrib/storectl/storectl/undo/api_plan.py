@@ -5,40 +5,25 @@ from datetime import timedelta
 from storectl.errors import CommandError
 from storectl.kube.client import ApiError, Object
 from storectl.kube.discovery import Resource
+from storectl.kube.objects import dig
 from storectl.kube.redaction import is_redacted
-from storectl.manifest.kinds import BUILTIN, DEFINITION
+from storectl.manifest.kinds import DEFINITION
 from storectl.output import warn
 from storectl.undo import manifests
 from storectl.undo.cluster import Cluster, in_parallel, is_terminating
 from storectl.undo.exact import LOSSY
+from storectl.undo.execution import Stage, stage
 from storectl.undo.manifests import ANNOTATIONS, assign
 from storectl.undo.rules import ACCOUNT, CLAIM, LEFT, SECRET, is_token
 from storectl.undo.selection import NAMESPACE
-from storectl.undo.states import EXISTS, PREVIOUS_UID, RBAC, RESTORE, State, dig, listing
+from storectl.undo.states import EXISTS, PREVIOUS_UID, RESTORE, State, listing
 from storectl.undo.volumes import Binding
 
 CANNOT = "cannot: "
 EARLIER = "skip: restored earlier"
 ENCRYPTED = f"{CANNOT}it is encrypted"
 
-CONTAINERS, CONFIGURATION, REFERENCES, WORKLOADS, CUSTOM, LIMITS = range(6)
 DEFAULT_ACCOUNT_FIELDS = ("imagePullSecrets", "automountServiceAccountToken")
-
-
-def stage(state: State) -> int:
-    if state.type in (NAMESPACE, DEFINITION):
-        return CONTAINERS
-    if state.group not in BUILTIN:
-        return CUSTOM  # after the workloads, which may serve their webhooks
-    if state.kind == "ResourceQuota":
-        return LIMITS  # a new quota refuses everything until its usage is counted
-    is_pod = state.kind in ("Pod", "ReplicationController")
-    if is_pod or state.group in ("apps", "batch", "autoscaling"):
-        return WORKLOADS
-    is_binding = state.group == RBAC and state.kind.endswith("Binding")
-    if is_binding or is_token(state) or state.kind == "LimitRange":
-        return REFERENCES
-    return CONFIGURATION
 
 
 def limitation(state: State) -> str | None:
@@ -47,7 +32,7 @@ def limitation(state: State) -> str | None:
         return f"{CANNOT}{LOSSY}; restore it without --kubeconfig"
     if state.is_unreadable:
         return ENCRYPTED if state.encryption else f"{CANNOT}it is unreadable"
-    if state.type == SECRET and not is_token(state) and is_redacted(state.object):
+    if not is_token(state) and state.origin != "sql" and is_redacted(state.object):
         return f"{CANNOT}its values were not mirrored"
     return None
 
@@ -70,6 +55,8 @@ class ApiPlan:
         self.bindings: dict[State, Binding] = {}
         self.uids: dict[State, str] = {}  # of what this run or an earlier one has created
         self.different: list[State] = []  # live namesakes with other content
+        self.containers: set[tuple[tuple[str, str], str]] = set()
+        self.emptied: list[State] = []  # claims that do not get their volume back
         self.namespaces: dict[str, Object | None] = {}
 
     def resource(self, state: State) -> Resource | None:
@@ -79,9 +66,9 @@ class ApiPlan:
         resource = self.resource(state)
         return self.client.get(resource.path(state.namespace, state.name)) if resource else None
 
-    def is_pending(self, container: tuple[str, str], name: str | None = None) -> bool:
-        first = self.plan[0]
-        return (first.type, first.action) == (container, RESTORE) and name in (None, first.name)
+    def is_pending(self, container: tuple[str, str], name: str | None) -> bool:
+        """Tell whether the plan creates this namespace, or a definition in this group."""
+        return (container, name) in self.containers
 
     def namespace_obstacle(self, name: str | None) -> str | None:
         if name is None or self.is_pending(NAMESPACE, name):
@@ -130,7 +117,7 @@ class ApiPlan:
             state.action = self.compare(state, live)
         elif reason := limitation(state):
             state.action = reason
-        elif not (self.resource(state) or self.is_pending(DEFINITION)):
+        elif not (self.resource(state) or self.is_pending(DEFINITION, state.group)):
             state.action = f"{CANNOT}its kind is not served"
         elif reason := self.namespace_obstacle(state.namespace):
             state.action = f"{CANNOT}{reason}"
@@ -140,13 +127,16 @@ class ApiPlan:
                 state.action = f"{CANNOT}this user may not read its PersistentVolume"
 
     def complete_plan(self) -> None:
-        """Compare the plan with the cluster.  The target is first, and the rest depends on it."""
+        """Compare the plan with the cluster.  Containers are first: the rest depends on them."""
         wanted = [state for state in self.plan if state.action == RESTORE]
-        for part in wanted[:1], wanted[1:]:
-            in_parallel(self.decide, part)
-        if self.different:
-            hint = 'see "storectl revert"'
-            warn(f"these exist, but with other content: {listing(self.different)}; {hint}")
+        containers = [state for state in wanted if stage(state) is Stage.CONTAINERS]
+        in_parallel(self.decide, containers)
+        self.containers = {
+            (state.type, state.name.partition(".")[2] or state.name)
+            for state in containers
+            if state.action == RESTORE
+        }
+        in_parallel(self.decide, [state for state in wanted if state not in containers])
         for state in wanted:
             resource = self.resource(state) if state.action == RESTORE else None
             if resource and resource.version != state.version:
@@ -155,11 +145,12 @@ class ApiPlan:
                 if obstacle := binding.obstacle():
                     warn(f"{state} will not have its data: volume {binding.name} {obstacle}")
                     del self.bindings[state]
+                    self.emptied.append(state)
 
     def check_prerequisites(self, *, partial: bool, has_hidden: bool) -> None:
         """A workload would initialize a claim, or an operator a Secret, that is missing."""
         stages = {stage(state) for state in self.plan if state.action.startswith(RESTORE)}
-        if stages.isdisjoint((WORKLOADS, CUSTOM)):
+        if stages.isdisjoint((Stage.WORKLOADS, Stage.CUSTOM)):
             return
         if has_hidden and not partial:
             message = "workloads may need objects that this role cannot read; nothing was restored"
@@ -175,6 +166,7 @@ class ApiPlan:
     def manifest(self, state: State, resource: Resource) -> Object:
         manifest = manifests.fresh(state.object) | {"apiVersion": resource.api_version}
         assign(manifest, (*ANNOTATIONS, PREVIOUS_UID), state.uid)
+        assign(manifest, ("metadata", "managedFields"), self.cluster.writer.marked(manifest))
         if state.type == CLAIM and state not in self.bindings:
             assign(manifest, ("spec", "volumeName"), None)
         return manifest
@@ -182,11 +174,11 @@ class ApiPlan:
     def try_out(self, state: State) -> None:
         """Until its namespace exists, an object can only be validated in another one."""
         resource = self.resource(state)
-        if resource is None or self.is_pending(DEFINITION) and state.type != DEFINITION:
+        if resource is None or self.is_pending(DEFINITION, state.group):
             state.action = f"{RESTORE} (not checked: needs its definition)"
             return
         manifest = self.manifest(state, resource)
-        is_moved = bool(state.namespace) and self.is_pending(NAMESPACE)
+        is_moved = self.is_pending(NAMESPACE, state.namespace)
         namespace = "default" if is_moved else state.namespace
         assign(manifest, ("metadata", "namespace"), namespace)
         try:
@@ -194,12 +186,12 @@ class ApiPlan:
         except ApiError as error:
             if error.status == 409:
                 return  # the name is checked last
-            if is_moved and error.status not in (400, 422):
+            if error.status >= 500:
+                state.action = f"{RESTORE} (not checked: {error})"
+            elif is_moved and error.status not in (400, 422):
                 state.action = f"{RESTORE} (not checked: needs its namespace)"
             else:
                 state.action = f"{CANNOT}{error}"
 
     def dry_run(self) -> None:
-        wanted = [state for state in self.plan if state.action == RESTORE]
-        for state in reversed(wanted):  # the target last: its action tells what is pending
-            self.try_out(state)
+        in_parallel(self.try_out, [state for state in self.plan if state.action == RESTORE])

@@ -7,18 +7,17 @@ from typing import TypeVar
 
 from storectl.database import Session
 from storectl.errors import CommandError
+from storectl.kube import managed_fields
 from storectl.kube.client import ApiError, Client, Object
 from storectl.kube.discovery import Resource, served
+from storectl.kube.objects import dig, entries
 from storectl.kube.transport import CONNECTIONS
 from storectl.output import printable, warn
 from storectl.undo import manifests
-from storectl.undo.states import dig, entries
+from storectl.undo.ownership import Writer
 
 T = TypeVar("T")
 R = TypeVar("R")
-
-WRITE = {"fieldManager": "storectl", "fieldValidation": "Strict"}
-MERGE = "application/merge-patch+json"
 
 # A role and a kubeconfig may both be limited to one namespace.
 LANDMARKS = """
@@ -51,7 +50,9 @@ def check_not_terminating(value: Object) -> None:
 class Cluster:
     def __init__(self, options: Namespace) -> None:
         self.client = Client(options.kubeconfig, options.context)
+        self.writer = Writer(self.client)
         self.landmark: tuple[tuple[str, str, str | None, str], str] | None = None  # and its uid
+        self.autoscalers: dict[str, list[Object]] = {}  # by namespace
         self.forget()
 
     def forget(self) -> None:
@@ -80,9 +81,30 @@ class Cluster:
             return None
         return self.client.get(resource.path(namespace if resource.namespaced else None, name))
 
+    def autoscaler_of(self, live: Object) -> str | None:
+        """Name what sets an object's replicas.  No autoscaler acts on 0 replicas."""
+        if not dig(live, "spec", "replicas"):
+            return None
+        target = live.get("kind"), dig(live, "metadata", "name")
+        resource = self.resource("autoscaling", "v2", "HorizontalPodAutoscaler")
+        namespace = dig(live, "metadata", "namespace")
+        if resource and namespace and namespace not in self.autoscalers:
+            try:
+                found = self.client.get(resource.path(namespace))
+            except ApiError as error:
+                if error.status != 403:
+                    raise
+                found = None
+            self.autoscalers[namespace] = entries(found, "items")
+        for each in self.autoscalers.get(namespace, ()):
+            if tuple(dig(each, "spec", "scaleTargetRef", n) for n in ("kind", "name")) == target:
+                return f"HorizontalPodAutoscaler/{dig(each, 'metadata', 'name')}"
+        manager = managed_fields.scaler_of(live)
+        return manager if manager and not managed_fields.is_interactive(manager) else None
+
     def write(self, method: str, path: str, manifest: Object, *, dry_run: bool) -> Object:
         """A Service gets its former addresses and node ports unless they are taken."""
-        query = WRITE | ({"dryRun": "All"} if dry_run else {})
+        query = self.writer.query | ({"dryRun": "All"} if dry_run else {})
         while True:
             try:
                 return self.client.call(method, path, query, manifest)

@@ -5,14 +5,15 @@ from collections.abc import Iterator
 
 from storectl.database import Session
 from storectl.errors import CommandError
-from storectl.history.coverage import ESSENTIAL_KINDS
+from storectl.history.coverage import ESSENTIAL_KINDS, Gap
 from storectl.history.subject import Target, first_revision
 from storectl.kube.discovery import discover
+from storectl.kube.objects import dig
 from storectl.manifest.kinds import BUILTIN, DEFINITION
 from storectl.output import printable, progress, warn
 from storectl.undo.cluster import Cluster, check_not_terminating
 from storectl.undo.selection import IS_TARGET, NAMESPACE, Selection, identity, mirrored_kinds
-from storectl.undo.states import RESTORE, State, dig, listing
+from storectl.undo.states import RESTORE, State, listing
 from storectl.visibility import Scope, Visibility
 
 CATCH_UP_SECONDS = 15
@@ -123,8 +124,17 @@ def check(
             warn(f"dependents may be missing, because {message}")
     if lacks:
         require("\n".join(lacks), "Use --partial to restore what is left.", partial=partial)
-    if reasons := ", ".join(sorted({gap["reason"] for gap in found.gaps})):
-        risk = "objects can be missing or outdated"
+    # Any kind can have been deleted with a container or by an operator.
+    is_open = kind == NAMESPACE or has_operator(target)
+    types = {state.type for state in found.states}
+    warn_of_gaps([gap for gap in found.gaps if is_open or any(gap.concerns(*t) for t in types)])
+
+
+def warn_of_gaps(gaps: list[Gap]) -> None:
+    if reasons := ", ".join(sorted({gap.reason for gap in gaps})):
+        kinds = {gap.kind for gap in gaps}
+        objects = "objects" if None in kinds else f"objects of {listing(sorted(map(str, kinds)))}"
+        risk = f"{objects} can be missing or outdated"
         warn(f"the mirror has a gap since that time ({reasons}); {risk}")
 
 
@@ -135,7 +145,7 @@ def check_last_states(
     copied = mirrored_kinds(session).get(found.origin)
     dropped, doubtful = [], []
     for state in plan:
-        reasons = {gap["reason"] for gap in found.gaps if state.began in gap["revisions"]}
+        reasons = {gap.reason for gap in found.gaps if state.is_in(gap)}
         if state.action != RESTORE or reasons <= LOSSLESS_GAPS:
             continue
         if "removed" in reasons or (copied and state.type not in copied):

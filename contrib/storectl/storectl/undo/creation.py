@@ -8,35 +8,29 @@ annotation with the old uid lets a repeated run finish the links.
 import time
 from collections.abc import Iterator
 from copy import deepcopy
-from itertools import groupby
+from functools import partial
 
-from storectl.errors import CommandError, Exit
-from storectl.kube.client import ApiError, Object
+from storectl.errors import CommandError
+from storectl.kube.client import ApiError
+from storectl.kube.objects import Object, dig, entries
 from storectl.manifest.kinds import DEFINITION
-from storectl.output import wait_for, warn
-from storectl.undo.api_plan import (
-    CONFIGURATION,
-    CUSTOM,
-    EARLIER,
-    REFERENCES,
-    WORKLOADS,
-    ApiPlan,
-    is_customized,
-    is_default_account,
-    stage,
-)
-from storectl.undo.cluster import MERGE, WRITE, Cluster, in_parallel, is_terminating
+from storectl.output import progress, wait_for, warn
+from storectl.undo import execution
+from storectl.undo.api_plan import EARLIER, ApiPlan, is_customized, is_default_account
+from storectl.undo.cluster import Cluster, in_parallel, is_terminating
+from storectl.undo.execution import Task, stage
+from storectl.undo.ownership import MERGE, has_own_fields
 from storectl.undo.rules import CLAIM, LEFT, is_builtin_owner
-from storectl.undo.states import RESTORE, State, dig, entries
+from storectl.undo.states import RESTORE, State, amount, listing
 
-READY_SECONDS = 60  # for a CRD to be served, or a claim to be bound
+READY_SECONDS = 60  # for a CRD or a webhook to be served, or a claim to be bound
 
 
 class Creator(ApiPlan):
     def __init__(self, cluster: Cluster, plan: list[State]) -> None:
         super().__init__(cluster, plan)
-        self.created: list[State] = []
         self.problems: list[str] = []
+        self.hints: list[str] = []
 
     def create(self, state: State) -> None:
         resource = self.resource(state)
@@ -51,15 +45,18 @@ class Creator(ApiPlan):
             result = self.cluster.write("POST", path, manifest, dry_run=False)
         except ApiError as error:
             live = self.live(state) if error.status == 409 else None
-            if not live:
+            if not live or is_terminating(live):
                 raise
             if not is_default_account(state) or is_customized(live):
                 raise CommandError("another client created it after the plan was made") from None
             manifest["metadata"]["resourceVersion"] = live["metadata"]["resourceVersion"]
             path = resource.path(state.namespace, state.name)
-            result = self.client.call("PATCH", path, WRITE, manifest, content_type=MERGE)
+            manifest["metadata"]["managedFields"] = self.cluster.writer.marked(live)
+            query = self.cluster.writer.query
+            result = self.client.call("PATCH", path, query, manifest, content_type=MERGE)
         self.uids[state] = result["metadata"]["uid"]
-        self.created.append(state)
+        if state.type == DEFINITION:
+            self.wait_until_served(state)
 
     def wait_until_served(self, definition: State) -> None:
         group = definition.name.partition(".")[2]
@@ -72,24 +69,9 @@ class Creator(ApiPlan):
         if any(version.get("served") for version in entries(definition.object, "spec", "versions")):
             wait_for(obstacle, READY_SECONDS)
 
-    def create_all(self) -> None:
-        """Workloads do not start without their configuration: they might initialize it anew."""
-        wanted = sorted((state for state in self.plan if state.action == RESTORE), key=stage)
-        if self.plan[0].type == DEFINITION and self.plan[0].action == EARLIER:
-            self.wait_until_served(self.plan[0])
-        for number, states in groupby(wanted, stage):
-            if self.problems and number in (CONFIGURATION, REFERENCES, WORKLOADS, CUSTOM):
-                if not any(stage(state) >= WORKLOADS for state in self.created):
-                    return
-            for state in states:
-                try:
-                    self.create(state)
-                except CommandError as error:
-                    if error.code == Exit.UNAVAILABLE and not isinstance(error, ApiError):
-                        raise
-                    self.problems.append(f"could not create {state}: {error}")
-                if state.type == DEFINITION and state in self.uids:
-                    self.wait_until_served(state)
+    def tasks(self) -> list[Task]:
+        wanted = [state for state in self.plan if state.action == RESTORE]
+        return [Task(stage(s), "create", s, partial(self.create, s)) for s in wanted]
 
     def references(self, state: State, *, warns: bool) -> Iterator[Object]:
         for owner in state.owners:
@@ -116,25 +98,42 @@ class Creator(ApiPlan):
             ]
             if not missing:
                 return
-            version = live["metadata"]["resourceVersion"]
-            patch = {"metadata": {"resourceVersion": version, "ownerReferences": present + missing}}
+            writer, path = self.cluster.writer, resource.path(state.namespace, state.name)
             try:
-                path = resource.path(state.namespace, state.name)
-                self.client.call("PATCH", path, WRITE, patch, content_type=MERGE)
+                fields = {
+                    "ownerReferences": present + missing,
+                    "managedFields": writer.marked(live),
+                }
+                writer.set_metadata(path, live, **fields)
                 return
             except ApiError as error:
                 if error.status != 409:
                     raise
 
+    def hand_back(self, state: State) -> None:
+        resource, live = self.resource(state), self.live(state)
+        if (
+            resource
+            and live
+            and live["metadata"]["uid"] == self.uids[state]
+            and has_own_fields(live)
+        ):
+            path = resource.path(state.namespace, state.name)
+            self.cluster.writer.hand_back(path, state.object, None, live)
+
     def link_all(self, *, warns: bool) -> None:
+        """Give the objects their owners and field managers."""
+
         def link(state: State) -> None:
             try:
-                self.link(state, warns=warns)
+                if state.owners:
+                    self.link(state, warns=warns)
+                self.hand_back(state)
             except ApiError as error:
                 if warns:
                     self.problems.append(f"could not set the owners of {state}: {error}")
 
-        in_parallel(link, [state for state in self.uids if state.owners])
+        in_parallel(link, list(self.uids))
 
     def is_awaited(self, state: State) -> bool:
         """Nothing says that an operator runs, so its objects are looked for, where names repeat."""
@@ -155,15 +154,43 @@ class Creator(ApiPlan):
             return f"{state} is not bound to volume {live['spec']['volumeName']}"
         return None
 
+    def faults(self) -> list[str]:
+        states = [state for state in self.plan if state in self.uids or self.is_awaited(state)]
+        return list(filter(None, in_parallel(self.fault, states)))
+
     def verify(self, seconds: float) -> None:
         """Give the garbage collector and other controllers time to disagree."""
         self.link_all(warns=False)
-        time.sleep(seconds if self.uids else 0)
+        time.sleep(seconds)
         self.link_all(warns=True)  # again, for the owners that controllers have created meanwhile
-        states = [state for state in self.plan if state in self.uids or self.is_awaited(state)]
         deadline = time.monotonic() + (READY_SECONDS if seconds else 0)
-        while faults := list(filter(None, in_parallel(self.fault, states))):
-            if time.monotonic() >= deadline or all(f.endswith("deleted again") for f in faults):
+        while faults := self.faults():
+            if time.monotonic() >= deadline or all(f.endswith(" again") for f in faults):
                 self.problems += faults
                 return
             time.sleep(1)
+
+    def execute(self, seconds: float) -> None:
+        """Write the plan, and check that it stays.  What falls short is left in "problems"."""
+        tasks = self.tasks()
+        try:
+            for state in self.plan:
+                if state.type == DEFINITION and state.action == EARLIER:
+                    self.wait_until_served(state)
+            unfinished = execution.perform(tasks, READY_SECONDS)
+            failed = [task for task in unfinished if task.error]
+            self.problems += (f"could not {t.verb} {t.state}: {t.error}" for t in failed)
+            if count := len(tasks) - len(unfinished):
+                progress(f"Wrote {amount(count)}; checking for {seconds:g} s.")
+            self.verify(seconds if count or self.uids else 0)
+        except BaseException:
+            progress("Stopped before the end; repeat the command.")
+            raise
+        if unfinished:
+            progress(f"Not written: {listing(task.state for task in unfinished)}.")
+            self.hints.append("Correct the cause and repeat the command, or use --exclude.")
+        self.problems += (f"{s} came back without its data" for s in self.emptied if s in self.uids)
+        if any("is not bound" in problem for problem in self.problems):
+            self.hints.append("Binding can take a while. Repeat the command to check again.")
+        if any("by its controller" in problem for problem in self.problems):
+            self.hints.append("If that controller does not run, repeat with --include TYPE/NAME.")

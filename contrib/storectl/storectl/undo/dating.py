@@ -10,23 +10,20 @@ from datetime import datetime, timedelta
 
 from storectl.database import Row, Session
 from storectl.errors import CommandError
-from storectl.history.coverage import Gap, overlaps
+from storectl.history.coverage import gaps_of
 from storectl.history.subject import Target
 from storectl.kube.client import Object
+from storectl.kube.objects import dig
 from storectl.output import warn
 from storectl.undo import manifests
 from storectl.undo.cluster import Cluster
 from storectl.undo.completeness import CATCH_UP_SECONDS
 from storectl.undo.selection import IS_TARGET, identity
-from storectl.undo.states import can_read, dig
+from storectl.undo.states import can_read
 
 DELAY_SECONDS = 15  # as in mirror/follower.py, which needs gRPC
 USE_REVISION = 'Find the state with "storectl history TYPE/NAME", and use --to REVISION.'
 
-GAPS = """
-    SELECT prefix, reason, since, until, lower(revisions) AS first, upper(revisions) AS following
-    FROM store.mirror_gaps ORDER BY revisions
-"""
 ARRIVALS = f"""
     SELECT revision, at FROM store.key_history
     WHERE origin = %(origin)s AND {IS_TARGET} AND revision > %(revision)s ORDER BY revision
@@ -40,11 +37,6 @@ VERSIONS = f"""
         WHERE origin = %(origin)s AND {IS_TARGET} AND revision > %(revision)s) AS states
 """
 IS_CUT_OVER = "SELECT true FROM store.mirrors WHERE state = 'finished' AND starts_with(%s, prefix)"
-
-
-def gaps_of(session: Session, origin: str) -> list[Gap]:
-    gaps = (Gap(**row) for row in session.rows(GAPS))
-    return [gap for gap in gaps if overlaps(gap.prefix, origin)]
 
 
 def is_mirrored(session: Session, origin: str) -> bool:
@@ -93,6 +85,8 @@ class Dating:
         is_current = cluster is not None and self.wait_for_copy(cluster)
         arrivals = [row["revision"] for row in self.arrivals()]
         for gap in gaps_of(self.session, self.origin):
+            if not gap.concerns(self.target.kind.group, self.target.kind.name):
+                continue
             if not (gap.since or self.at) <= self.at <= (gap.until or self.at):
                 continue
             if gap.reason == "new kind" and existed:

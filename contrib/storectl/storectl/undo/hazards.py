@@ -7,8 +7,9 @@ from functools import cache
 from storectl.database import Session
 from storectl.errors import CommandError
 from storectl.kube.client import Object
+from storectl.kube.objects import dig, entries
 from storectl.manifest.kinds import DEFINITION, plural
-from storectl.undo.states import RESTORE, State, can_read, dig, entries, listing
+from storectl.undo.states import RESTORE, State, can_read, listing
 
 REFUSED = "refuse: "
 THROUGH_API = "Add --kubeconfig to restore through the API server."

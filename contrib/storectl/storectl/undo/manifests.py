@@ -4,9 +4,10 @@ from copy import deepcopy
 from typing import Any
 
 from storectl.kube.client import Object
+from storectl.kube.objects import dig, entries
 from storectl.kube.redaction import redacted_annotations
 from storectl.undo.rules import TOKEN_TYPE
-from storectl.undo.states import PREVIOUS_UID, dig, entries
+from storectl.undo.states import PREVIOUS_UID
 
 Path = tuple[str, ...]
 
@@ -141,6 +142,10 @@ def content(value: Object) -> Object:
     result = fresh(value)
     assign(result, ("metadata", "finalizers"), None)
     return result
+
+
+def owner_names(value: Object) -> list[tuple[object, object]]:
+    return [(e.get("kind"), e.get("name")) for e in entries(value, "metadata", "ownerReferences")]
 
 
 def is_equal(one: Any, other: Any) -> bool:

@@ -1,4 +1,4 @@
-"""The options that undelete and revert share, and the origin and cluster that they select."""
+"""The options that undo, undelete and revert share, and the origin and cluster that they select."""
 
 from argparse import ArgumentParser, ArgumentTypeError, Namespace
 
@@ -26,9 +26,19 @@ def add_arguments(parser: ArgumentParser) -> None:
     text = "write there even if it is not the cluster that the history is from"
     add("--other-cluster", action="store_true", help=text)
     add("--dry-run", action="store_true", help="only show the plan, as validated by the server")
-    add("-o", "--output", choices=("yaml",), help="only print manifests")
     text = "how long what was written must stay (default: %(default)s)"
     add("--wait", type=seconds, default=10, metavar="SECONDS", help=text)
+
+
+def add_output(parser: ArgumentParser) -> None:
+    parser.add_argument("-o", "--output", choices=("yaml",), help="only print manifests")
+
+
+def conclude(problems: list[str], hints: list[str], code: Exit = Exit.DEGRADED) -> Exit:
+    if problems:
+        more = [f"and {len(problems) - 20} more"] if len(problems) > 20 else []
+        raise CommandError("\n".join(problems[:20] + more), "\n".join(hints) or None, code)
+    return Exit.OK
 
 
 def open_cluster(options: Namespace) -> Cluster | None:

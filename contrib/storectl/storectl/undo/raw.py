@@ -13,8 +13,9 @@ from psycopg2.errorcodes import UNIQUE_VIOLATION
 
 from storectl.database import Session
 from storectl.errors import CommandError, Exit
+from storectl.kube.objects import dig
 from storectl.output import progress, warn
-from storectl.undo.states import RESTORE, State, dig, listing
+from storectl.undo.states import RESTORE, State, listing
 from storectl.visibility import Scope, Visibility
 
 # Controllers create these as soon as they see the namespace.

@@ -1,19 +1,22 @@
 """Decides which of the selected objects to leave out, however the rest is written.
 
 Nothing records why an RBAC object was deleted, so one that went before its namespace counts as
-revoked, even if the same "kubectl delete -f" removed both.
+revoked, even if the same "kubectl delete -f" removed both.  "helm uninstall" does leave a record.
 """
 
 from argparse import Namespace
 from dataclasses import dataclass
-from datetime import timedelta
+from datetime import datetime, timedelta
 
 from storectl.errors import CommandError, Exit
+from storectl.history.changes import DISORDER
 from storectl.history.subject import Target
+from storectl.kube import helm
+from storectl.kube.objects import dig, entries
 from storectl.manifest.kinds import BUILTIN, DEFINITION, Catalog
 from storectl.output import warn
 from storectl.undo.selection import NAMESPACE, Selection
-from storectl.undo.states import EXISTS, RBAC, RESTORE, State, dig, entries, listing
+from storectl.undo.states import EXISTS, RBAC, RESTORE, State, listing
 
 FILTERED = "skip: filtered out"
 FINISHED = "skip: finished"
@@ -73,11 +76,11 @@ class Filters:
     def named(self) -> list[str]:
         return [f"{p.target.kind.name}/{p.target.name}".rstrip("/") for p in self.included]
 
-    def check(self, states: list[State]) -> None:
+    def check(self, states: list[State], title: str = "deleted objects") -> None:
         """A mistyped name must not restore what was to be excluded."""
         for pattern in self.included + self.excluded:
             if pattern.target.name and not any(map(pattern.matches, states)):
-                raise CommandError(f'"{pattern.text}" is not among the deleted objects')
+                raise CommandError(f'"{pattern.text}" is not among the {title}')
 
     def pass_(self, state: State) -> bool:
         if any(pattern.matches(state) for pattern in self.excluded):
@@ -113,7 +116,12 @@ def is_builtin_owner(reference: dict[str, object]) -> bool:
 class Rules:
     def __init__(self, selection: Selection, *, as_new: bool) -> None:
         self.root = selection.root
-        self.gaps = [gap["revisions"] for gap in selection.gaps]
+        self.gaps = selection.gaps
+        self.is_chosen = selection.is_chosen
+        self.uninstalls: dict[helm.Release, datetime] = {}  # when each one began
+        for state in selection.states:
+            if state.record and state.began < state.deleted:
+                self.uninstalls[state.record.release] = state.began_at
         self.as_new = as_new
         self.by_uid = {state.uid: state for state in selection.states if state.uid}
         self.decided: set[State] = set()
@@ -138,6 +146,10 @@ class Rules:
 
     def is_revoked(self, state: State) -> bool:
         """An API mirror can record close changes of different kinds in the wrong order."""
+        release = helm.release_of(state.object)
+        began = self.uninstalls.get(release) if release else None
+        if self.is_chosen or (began and state.began_at >= began - DISORDER):
+            return False
         root = self.root if state.is_mirrored and not state.owners else None
         if root and root.type == NAMESPACE and state.began_at < root.began_at + NAMESPACE_DELAY:
             return True
@@ -146,7 +158,7 @@ class Rules:
     def is_uncertain(self, state: State) -> bool:
         """A gap can hide that a Job has finished, or that access was revoked."""
         is_risky = state.type in (JOB, ("", "Pod")) or self.gives_access(state)
-        return is_risky and any(state.began in gap for gap in self.gaps)
+        return is_risky and any(map(state.is_in, self.gaps))
 
     def is_generated(self, state: State) -> bool:
         """Tell whether a controller will create the object again, or one in its place."""

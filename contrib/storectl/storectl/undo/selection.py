@@ -4,13 +4,15 @@ from argparse import Namespace
 from dataclasses import dataclass, replace
 from datetime import timedelta
 
-from storectl.database import Row, Session
+from storectl.database import Session
 from storectl.errors import CommandError
+from storectl.history.coverage import Gap, gaps_of
 from storectl.history.subject import Target, resolve_time, revision_at
+from storectl.kube.objects import dig, entries
 from storectl.manifest.kinds import DEFINITION
 from storectl.output import warn
 from storectl.undo.exact import exact
-from storectl.undo.states import KEYS, RESOURCES, History, Period, State, can_read, dig, entries
+from storectl.undo.states import KEYS, NEVER, RESOURCES, History, Period, State, can_read
 from storectl.visibility import Visibility
 
 NAMESPACE = ("", "Namespace")
@@ -22,14 +24,10 @@ IS_TARGET = """api_group = %(group)s AND kind = ANY (%(kinds)s) AND name = %(nam
     AND coalesce(namespace, '') = %(namespace)s"""
 IS_DEPENDENT = """(%(namespace)s = '' OR namespace = %(namespace)s) AND kind <> 'Event'
     AND jsonb_path_query_array(object, '$.metadata.ownerReferences[*].uid') ?| %(uids)s"""
+IS_MEMBER = """namespace IS DISTINCT FROM %(namespace)s
+    AND object #>> '{metadata,annotations,meta.helm.sh/release-namespace}' = %(namespace)s
+    AND object #>> '{metadata,annotations,meta.helm.sh/release-name}' = ANY (%(releases)s)"""
 IS_CLAIM = "(api_group, kind, namespace) = ('', 'PersistentVolumeClaim', %(namespace)s)"
-# The transaction that ends a gap can hold its last changes.
-GAPS = """
-    SELECT reason, closed AS revisions
-    FROM store.mirror_gaps, int8range(lower(revisions), upper(revisions), '[]') AS closed
-    WHERE NOT isempty(revisions) AND starts_with(%s || '/', prefix)
-        AND (revisions && int8range(%s, NULL) OR closed @> ANY (%s::bigint[]))
-"""
 
 
 @dataclass
@@ -38,7 +36,8 @@ class Selection:
     states: list[State]
     root: State | None  # the target, unless only the contents of a live namespace are wanted
     moment: int  # the revision to return to
-    gaps: list[Row]  # of the origin's mirror since then, or around an earlier deletion
+    gaps: list[Gap]  # of the origin's mirror since then, or around an earlier deletion
+    is_chosen: bool = False  # the user has named the change that deleted the states
 
 
 def identity(target: Target) -> dict[str, object]:
@@ -157,6 +156,16 @@ def claims(history: History, states: list[State], period: Period) -> list[State]
     return found
 
 
+def release_members(
+    history: History, states: list[State], period: Period, namespace: str
+) -> list[State]:
+    """Return what "helm uninstall" deleted outside of a namespace whose records come back."""
+    names = {state.record.release.name for state in states if state.record}
+    if not names:
+        return []
+    return history.deletions(period, IS_MEMBER, namespace=namespace, releases=sorted(names))
+
+
 def select(history: History, target: Target, at: str | None, *, as_new: bool) -> Selection:
     """With as_new, the objects will get new uids from an API server."""
     root, period = find_root(history, target, at)
@@ -164,6 +173,8 @@ def select(history: History, target: Target, at: str | None, *, as_new: bool) ->
         # A mirror follows each kind separately, so no one revision shows them all in step.
         period = replace(period, rewinds=False)
     states = [*filter(None, [root]), *contents(history, target, root, period)]
+    if as_new and target.kind.label == "namespace":
+        states += release_members(history, states, period, target.name)
     if as_new and root and root.type != NAMESPACE:
         states += dependents(history, states, period, target.namespace)
         states += claims(history, states, period)
@@ -172,6 +183,10 @@ def select(history: History, target: Target, at: str | None, *, as_new: bool) ->
             state.object = exact(state.object, bytes(state.stored))
     if root:
         root.is_named = True
-    deletions = [state.began for state in states]
-    gaps = history.session.rows(GAPS, history.origin, period.moment + 1, deletions)
+    gaps = [
+        gap
+        for gap in gaps_of(history.session, history.origin)
+        if gap.first is not None
+        and ((gap.following or NEVER) > period.moment + 1 or any(s.is_in(gap) for s in states))
+    ]
     return Selection(history.origin, states, root, period.moment, gaps)

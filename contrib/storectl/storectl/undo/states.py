@@ -6,7 +6,9 @@ from datetime import datetime
 from typing import Any
 
 from storectl.database import Session
-from storectl.kube.client import Object
+from storectl.history.coverage import Gap
+from storectl.kube import helm
+from storectl.kube.objects import Object, dig, entries
 from storectl.output import printable
 from storectl.undo.exact import REPLACEMENT
 
@@ -16,19 +18,6 @@ RBAC = "rbac.authorization.k8s.io"
 PREVIOUS_UID = "undelete.store/previous-uid"
 RESTORE = "restore"
 EXISTS = "skip: exists"
-
-
-def dig(value: Any, *path: str) -> Any:
-    """Return a nested field or None.  Stored objects can have any shape."""
-    for name in path:
-        value = value.get(name) if isinstance(value, dict) else None
-    return value
-
-
-def entries(value: Any, *path: str) -> list[Object]:
-    """Return the objects in a nested list."""
-    found = dig(value, *path)
-    return [item for item in found if isinstance(item, dict)] if isinstance(found, list) else []
 
 
 @dataclass(eq=False)
@@ -84,6 +73,14 @@ class State:
     @property
     def controller(self) -> Object | None:
         return next((owner for owner in self.owners if owner.get("controller") is True), None)
+
+    @property
+    def record(self) -> helm.Record | None:
+        return helm.record_of(self.group, self.kind, self.namespace, self.name)
+
+    def is_in(self, gap: Gap) -> bool:
+        """Tell whether the deletion began during a gap of the object's kind."""
+        return gap.concerns(*self.type) and gap.touches(self.began)
 
     @property
     def is_mirrored(self) -> bool:
@@ -143,10 +140,13 @@ RESOURCES = Source(
 )
 
 # The last state up to a revision in which the object of deletion d was not terminating.
+# A Helm record's deletion begins when it is marked as uninstalling.
 INTACT = """
     SELECT * FROM (SELECT * FROM {events} AS e WHERE {same_name} AND life = d.life
         AND state <= {limit} ORDER BY revision DESC, ordinal DESC OFFSET 0) AS e
     WHERE object #>> '{{metadata,deletionTimestamp}}' IS NULL
+        AND (object #> '{{metadata,labels}}' @> '{{"owner": "helm", "status": "uninstalling"}}')
+            IS NOT TRUE
     ORDER BY revision DESC, ordinal DESC LIMIT 1
 """
 

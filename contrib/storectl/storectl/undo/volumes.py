@@ -1,8 +1,10 @@
 """Gives a restored PersistentVolumeClaim the volume that it had."""
 
 from storectl.kube.client import ApiError, Object
-from storectl.undo.cluster import MERGE, WRITE, Cluster, is_terminating
-from storectl.undo.states import State, dig
+from storectl.kube.objects import dig
+from storectl.undo.cluster import Cluster, is_terminating
+from storectl.undo.ownership import MERGE
+from storectl.undo.states import State
 
 
 class Binding:
@@ -52,7 +54,8 @@ class Binding:
             assert resource is not None
             path = resource.path(None, self.name)
             try:
-                self.cluster.client.call("PATCH", path, WRITE, patch, content_type=MERGE)
+                query = self.cluster.writer.query
+                self.cluster.client.call("PATCH", path, query, patch, content_type=MERGE)
                 return None
             except ApiError as error:
                 if error.status != 409:

@@ -1,0 +1,272 @@
+"""Record the changes of a Kubernetes cluster, for "storectl history" and "storectl undo".
+
+  storectl record --secrets helm
+  storectl record --status
+  storectl record --stop
+
+This follows kubectl's current context in the background, and only reads from it.
+Without --dsn, --certs or PGHOST, the history is kept in a private store in
+~/.local/share/storectl.  Repeat "storectl record" to resume after a stop or a reboot.
+"""
+
+import os
+import re
+import subprocess
+import time
+from argparse import ArgumentParser, ArgumentTypeError, Namespace
+from dataclasses import replace
+from pathlib import Path
+
+import psycopg2
+from psycopg2.extensions import make_dsn, parse_dsn
+
+from storectl import arguments
+from storectl.database import Session, connect, describe
+from storectl.errors import CommandError, Exit
+from storectl.kube import credentials, kubeconfig
+from storectl.kube.client import Client
+from storectl.mirror import api
+from storectl.output import Table, progress, report, warn
+from storectl.recording import local_store, settings
+from storectl.recording.settings import Recording
+
+DEFAULT_DURATION = "7 days"
+MAX_SIZE = "4GB"
+PROGRESS_SECONDS = 10
+SECRETS = {
+    "none": "No values of Secrets are stored, so undo cannot restore a Secret or a Helm release.",
+    "helm": "Helm's records are stored, unencrypted. The values of other Secrets are not.",
+    "all": "The values of all Secrets are stored, unencrypted.",
+}
+SECRETS_HINT = """Add one of these:
+--secrets none: store no values; undo then cannot restore a Secret or an uninstalled release
+--secrets helm: store Helm's release records, which contain each chart's values and Secrets
+--secrets all: store the values of all Secrets"""
+RULE = "SELECT duration::text FROM store.retention WHERE kind IS NULL AND origin = %s"
+
+
+def duration(text: str) -> str:
+    if not (match := re.fullmatch(r"([1-9][0-9]{0,3})([dh])", text)):
+        raise ArgumentTypeError("expected days or hours, such as 30d or 12h")
+    return f"{match[1]} {'days' if match[2] == 'd' else 'hours'}"
+
+
+def configure(parser: ArgumentParser) -> None:
+    credentials.add_arguments(parser, "the cluster to record (default: as in kubectl)")
+    add = parser.add_argument
+    add("--secrets", choices=SECRETS, help="whose values to store; required the first time")
+    add("--keep", type=duration, metavar="DURATION", help="such as 30d or 12h (default: 7d)")
+    text = "only these (default: all that the user may read)"
+    add("--namespaces", metavar="NAME,...", type=api.namespaces, help=text)
+    add("--origin", type=arguments.origin, help="name of the recording (default: /CONTEXT)")
+    text = "replace the copy of another cluster, or drop other namespaces from it"
+    add("--relist", action="store_true", help=text)
+    one_of = parser.add_mutually_exclusive_group().add_argument
+    one_of("--foreground", action="store_true", help="keep running, as under a service manager")
+    one_of("--status", action="store_true", help="list the recordings")
+    one_of("--stop", action="store_true", help="stop all recordings, or the one that is named")
+    arguments.define(parser, run)
+
+
+def absolute(files: str) -> str:
+    if files == credentials.IN_CLUSTER:
+        return files
+    paths = (Path(os.path.expanduser(part)).absolute() for part in files.split(os.pathsep) if part)
+    return os.pathsep.join(map(str, paths))
+
+
+def given_store(options: Namespace) -> dict[str, str]:
+    """Later commands will not have this environment."""
+    if not settings.names_store(options):
+        return {}
+    variables = settings.LIBPQ_VARIABLES.items()
+    found = {key: os.environ[name] for name, key in variables if os.environ.get(name)}
+    dsn = make_dsn(**({} if options.certs else found) | parse_dsn(options.dsn))
+    return {"dsn": dsn, "certs": str(options.certs.absolute()) if options.certs else ""}
+
+
+def choose(options: Namespace) -> tuple[Recording, Recording | None]:
+    """Return the recording as the options want it, and as it was saved."""
+    known = {each.origin: each for each in settings.recordings()}
+    saved = known.get(options.origin)
+    if saved and not (options.kubeconfig or options.context):
+        files, context = saved.kubeconfig, saved.context
+    else:
+        files = absolute(options.kubeconfig or credentials.default_kubeconfig())
+        is_pod = files == credentials.IN_CLUSTER
+        context = files if is_pod else kubeconfig.select(files, options.context)[0].name
+        same = (
+            each for each in known.values() if (each.kubeconfig, each.context) == (files, context)
+        )
+        if not options.origin:
+            saved = next(same, None) or known.get(settings.origin_for(context))
+    origin = saved.origin if saved else options.origin or settings.origin_for(context)
+    api.prefix_of(origin.encode())
+    secrets = options.secrets or (saved and saved.secrets)
+    if secrets not in SECRETS:
+        raise CommandError("choose which values of Secrets to store", SECRETS_HINT, Exit.USAGE)
+    recording = replace(saved) if saved else Recording(origin, files, context, secrets)
+    recording.kubeconfig, recording.context, recording.secrets = files, context, secrets
+    if store := given_store(options) if not saved or options.dsn else {}:
+        recording.dsn, recording.certs = store["dsn"], store["certs"]
+    return recording, saved
+
+
+def retain(session: Session, origin: str, wanted: str | None) -> str:
+    """Return for how long changes are kept.  An existing rule is replaced only on request."""
+    try:
+        if wanted or not session.value(RULE, origin):
+            query = "SELECT store.retain(NULL, %s, max_size => %s, origin => %s)"
+            session.rows(query, wanted or DEFAULT_DURATION, MAX_SIZE, origin)
+        return str(session.value(RULE, origin))
+    except psycopg2.errors.InsufficientPrivilege as error:
+        warn(f"could not set how long the history is kept: {describe(error)}")
+        return "as long as the store's retention rules say, or else 1 hour"
+
+
+def last_words(recording: Recording) -> str:
+    lines = recording.file("log").read_text(errors="replace").splitlines()
+    return "\n".join(line.removeprefix("storectl: ") for line in lines[-4:])
+
+
+def start(recording: Recording, options: Namespace, session: Session) -> list[str]:
+    """Return what the recording cannot see, once it has copied the cluster."""
+    from storectl.mirror.api_target import ApiTarget
+    from storectl.recording import access, recorder
+
+    recorder.stop(recording)
+    target = ApiTarget(session, f"{recording.origin}/".encode())
+    owner, reported_at = target.state.owner, time.monotonic()
+    began = target.now()
+    process = recorder.spawn(recording, relist=options.relist)
+    while True:
+        try:
+            process.wait(0.2)
+            raise CommandError(f"the recording has stopped:\n{last_words(recording)}")
+        except subprocess.TimeoutExpired:
+            status = recorder.status_of(recording, target)
+        is_new = target.state.owner != owner
+        synced_at = target.parts.start.time if target.state.gap else target.state.synced_at
+        if is_new and status.state == "recording" and synced_at > began:
+            break
+        if is_new and status.state == "stalled" and target.now() - began > 2 * PROGRESS_SECONDS:
+            recorder.stop(recording)
+            raise CommandError(f"nothing can be recorded:\n{last_words(recording)}")
+        if time.monotonic() - reported_at > PROGRESS_SECONDS:
+            reported_at = time.monotonic()
+            progress(f"copying the cluster: {len(status.kinds)} kinds so far")
+    copied = {resource.name for resource in status.kinds if resource.kind not in status.stale}
+    served = access.recordable(Client(recording.kubeconfig, recording.context))
+    return sorted(resource.name for resource in served if resource.name not in copied)
+
+
+def describe_start(recording: Recording, kept: str, unseen: list[str]) -> str:
+    lines = [
+        f'Recording context "{recording.context}" as origin {recording.origin}.',
+        f"Changes are kept for {kept}.",
+        SECRETS[recording.secrets],
+    ]
+    if recording.namespaces:
+        kinds = (
+            "Kinds that this user may not list everywhere" if recording.wide_kinds else "Objects"
+        )
+        lines.append(f"{kinds} are recorded only in: {', '.join(recording.namespaces)}.")
+    if unseen:
+        lines.append(f"Not recorded, because forbidden or unavailable: {', '.join(unseen)}.")
+    lines.append('See the changes with "storectl history", and end with "storectl record --stop".')
+    return "\n".join(lines)
+
+
+def record(options: Namespace) -> Exit:
+    # Other commands import this module too, and should not wait for the libraries.
+    from storectl.recording import access, recorder
+
+    recording, saved = choose(options)
+    if options.namespaces:
+        recording.namespaces, recording.wide_kinds = options.namespaces, []
+    elif not saved or (options.relist and not options.foreground):
+        client = Client(recording.kubeconfig, recording.context)
+        scope = access.choose_scope(client, client.endpoint.namespace)
+        recording.wide_kinds, recording.namespaces = scope
+    recording.use_store(options)
+    session = connect(options)
+    kept = retain(session, recording.origin, options.keep)
+    if saved and list(SECRETS).index(recording.secrets) < list(SECRETS).index(saved.secrets):
+        warn("the values that were recorded before stay in the history until it expires")
+    recording.save()
+    if options.foreground:
+        session.connection.close()
+        recorder.follow(recording, options)
+    try:
+        unseen = start(recording, options, session)
+    except CommandError:
+        (saved.save if saved else recording.file("json").unlink)()
+        raise
+    summary = {"origin": recording.origin, "context": recording.context, "keep": kept}
+    summary |= {"secrets": recording.secrets}
+    limits = {"namespaces": recording.namespaces, "not_recorded": unseen}
+    report(options, summary | limits, describe_start(recording, kept, unseen))
+    return Exit.OK
+
+
+def named(options: Namespace) -> list[Recording]:
+    found = [
+        recording
+        for recording in settings.recordings()
+        if options.origin in (None, recording.origin)
+        and options.context in (None, recording.context)
+    ]
+    if not found:
+        raise CommandError("there is no such recording", 'Start one with "storectl record".')
+    return found
+
+
+def status(options: Namespace) -> Exit:
+    from storectl.mirror.api_target import ApiTarget
+    from storectl.recording import recorder
+
+    rows = []
+    for recording in named(options):
+        found = recorder.Status("stopped", [], [])
+        if recorder.process_of(recording) is not None:
+            recording.use_store(options)
+            found = recorder.status_of(
+                recording, ApiTarget(connect(options), f"{recording.origin}/".encode())
+            )
+        if found.state != "recording" or found.stale:
+            advice = '; resume it with "storectl record"' * (found.state == "stopped")
+            warn(f"{recording.origin}: see {recording.file('log')}{advice}")
+        row = {"origin": recording.origin, "context": recording.context, "state": found.state}
+        counts = {
+            "kinds": len({r.name for r in found.kinds}),
+            "stale": ",".join(found.stale) or None,
+        }
+        rows.append(row | {"secrets": recording.secrets} | counts)
+    report(
+        options,
+        rows,
+        Table().format([[n.upper() for n in rows[0]], *([*r.values()] for r in rows)]),
+    )
+    is_healthy = all(row["state"] == "recording" and not row["stale"] for row in rows)
+    return Exit.OK if is_healthy else Exit.DEGRADED
+
+
+def stop(options: Namespace) -> Exit:
+    from storectl.recording import recorder
+
+    stopped = named(options)
+    for recording in stopped:
+        recorder.stop(recording)
+    local = [each for each in settings.recordings() if each.is_local]
+    if local and all(recorder.process_of(each) is None for each in local):
+        local_store.stop(settings.home())
+    origins = [recording.origin for recording in stopped]
+    text = f'Stopped {", ".join(origins)}. The history stays; resume with "storectl record".'
+    report(options, {"stopped": origins}, text)
+    return Exit.OK
+
+
+def run(options: Namespace) -> Exit:
+    if options.kubeconfig == "":
+        raise CommandError("--kubeconfig must not be empty", code=Exit.USAGE)
+    return (status if options.status else stop if options.stop else record)(options)

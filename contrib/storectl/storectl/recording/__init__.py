@@ -1,0 +1,1 @@
+"""The recordings of "storectl record": their settings, their process and their local store."""

@@ -1,0 +1,122 @@
+"""The process of a recording, which is a mirror of the API server.
+
+It holds a lock on a file with its process ID, so that the ID is never that of another process.
+"""
+
+import fcntl
+import os
+import signal
+import subprocess
+import sys
+import time
+from argparse import Namespace
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import NoReturn
+
+from storectl.errors import CommandError, Exit
+from storectl.kube.discovery import Resource
+from storectl.mirror.api_follower import ApiFollower
+from storectl.mirror.api_target import ApiTarget
+from storectl.mirror.follower import DELAY_SECONDS
+from storectl.mirror.target import UNVERIFIED
+from storectl.recording.settings import Recording
+
+COMPARE_SECONDS = 60
+STOP_SECONDS = 10
+POLL_SECONDS = 0.05
+
+
+@dataclass
+class Status:
+    state: str  # stopped, copying, stalled or recording
+    kinds: list[Resource]
+    stale: list[str]  # kinds that were copied, and can no longer be read
+
+
+def process_of(recording: Recording) -> int | None:
+    """Return the ID of the running process.  It is 0 for a moment after the start."""
+    with suppress(FileNotFoundError), recording.file("lock").open() as lock:
+        try:
+            fcntl.flock(lock, fcntl.LOCK_SH | fcntl.LOCK_NB)
+        except BlockingIOError:
+            return int(lock.read() or 0)
+    return None
+
+
+def stop(recording: Recording) -> None:
+    deadline, signaled = time.monotonic() + STOP_SECONDS, None
+    while (pid := process_of(recording)) is not None:
+        is_late = time.monotonic() > deadline
+        if pid and (is_late or pid != signaled):
+            with suppress(ProcessLookupError):
+                os.kill(pid, signal.SIGKILL if is_late else signal.SIGTERM)
+            signaled = pid
+        time.sleep(POLL_SECONDS)
+
+
+def follow(recording: Recording, options: Namespace) -> NoReturn:
+    """Be the process.  The options name the store."""
+    with recording.file("lock").open("a") as lock:
+        # process_of() holds the lock for a moment.
+        if process_of(recording) is None:
+            lock.truncate(0)  # while this process has the lock, nobody must read the old ID
+        for _ in range(int(1 / POLL_SECONDS)):
+            with suppress(BlockingIOError):
+                fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                break
+            time.sleep(POLL_SECONDS)
+        else:
+            raise CommandError(f"{recording.origin} is being recorded by another process")
+        lock.truncate(0)
+        print(os.getpid(), file=lock, flush=True)
+        mirror = Namespace(
+            **vars(options)
+            | {
+                "kubeconfig": recording.kubeconfig,
+                "context": recording.context,
+                "namespaces": recording.namespaces,
+                "wide_kinds": recording.wide_kinds,
+                "secret_values": recording.secrets == "all",
+                "helm_values": recording.secrets != "none",
+                "kinds": [],
+                "skip_kinds": [],
+                "compare_interval": COMPARE_SECONDS,
+            }
+        )
+        signal.signal(signal.SIGTERM, lambda *_: sys.exit(Exit.OK))
+        ApiFollower(mirror, f"{recording.origin}/".encode()).run()
+
+
+def spawn(recording: Recording, *, relist: bool) -> subprocess.Popen[bytes]:
+    """Start the process in a session of its own, with a new log."""
+    program = sys.orig_argv[: len(sys.orig_argv) - len(sys.argv) + 1]
+    words = ["record", "--foreground", f"--origin={recording.origin}", *["--relist"] * relist]
+    with recording.file("log").open("wb") as log:
+        return subprocess.Popen(
+            [sys.executable, *program[1:], *words],
+            stdin=subprocess.DEVNULL,
+            stdout=log,
+            stderr=log,
+            start_new_session=True,
+        )
+
+
+def status_of(recording: Recording, target: ApiTarget) -> Status:
+    target.load()
+    state, parts = target.state, target.parts
+    kinds = [position.resource for position in target.positions().values()]
+    stale = sorted({part.kind for part in parts.open.values() if part.reason == "stale"})
+    is_followed = any(resource.namespaced and resource.kind not in stale for resource in kinds)
+    is_behind = any(part.reason not in ("stale", UNVERIFIED) for part in parts.open.values())
+    # During a gap, the parts tell about the kinds that it does not concern.
+    synced_at = parts.start.time if state.gap else state.synced_at
+    if process_of(recording) is None:
+        name = "stopped"
+    elif target.now() - (synced_at if state.synced_at else state.updated_at) > DELAY_SECONDS:
+        name = "stalled"
+    elif is_behind or not synced_at:
+        name = "copying"
+    else:
+        name = "recording" if is_followed else "stalled"
+    return Status(name, kinds, stale)
