@@ -172,6 +172,7 @@ help:
 	@echo 'make kubernetes      the commands of doc/kubernetes.md, with a real kube-apiserver'
 	@echo 'make kubernetes-cluster  kubectl while leaders are killed, and SQL beside it'
 	@echo 'make kubernetes-undelete restore a namespace under real controllers'
+	@echo 'make helm            undo, timeline and record with real Helm and kube-apiserver'
 	@echo 'make mirror-faults   restore, compact and tamper with a mirrored etcd (SEED=n ROUNDS=n)'
 	@echo 'make timeline-browser  the timeline page in headless Chromium'
 	@echo 'make timeline-night  the timeline of a real control plane and of its API mirror'

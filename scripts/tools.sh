@@ -26,6 +26,7 @@ GO_VERSION=1.26
 KUBERNETES_VERSION=1.34.3
 ETCD_VERSION=3.7.4
 KINE_VERSION=0.17.8
+HELM_VERSIONS=(3.19.0 4.2.0)
 
 checksum()
 {
@@ -234,6 +235,15 @@ provide_kubernetes()
 	say "$STORE_CACHE/$name/bin/$1"
 }
 
+install_helm()
+{
+	if command -v micromamba >/dev/null; then
+		install_from_conda "kubernetes-helm=$1" "$2"
+	else
+		GOBIN=$2/bin "$(provide_go)/go" install "helm.sh/helm/v${1%%.*}/cmd/helm@v$1"
+	fi
+}
+
 # The first package, pg_repack, exists only for the major versions that apt offers.
 unpack_test_packages()
 {
@@ -257,7 +267,7 @@ borrow_test_packages()
 # Before entering the workshop: install what cluster tests use.
 provide_test_tools()
 {
-	local status=0
+	local status=0 version
 	local -a writable=("$STORE_CACHE"/{borrowed,ccache,go,ports,releases,workshops})
 
 	ensure_packages ca-certificates ccache git locales openssl python3-cryptography \
@@ -267,6 +277,9 @@ provide_test_tools()
 	provide_go >/dev/null || status=1
 	provide_storectl_wheels >/dev/null || status=1
 	cached "kubernetes-$KUBERNETES_VERSION" install_kubernetes || status=1
+	for version in "${HELM_VERSIONS[@]}"; do
+		cached "helm-$version" install_helm "$version" || status=1
+	done
 	return $status
 }
 
@@ -281,6 +294,10 @@ use_test_tools()
 	PATH=/usr/lib/ccache:$PATH
 	export CCACHE_DIR=${CCACHE_DIR:-$STORE_CACHE/ccache}
 	export CCACHE_BASEDIR=$WORKSHOP CCACHE_NOHASHDIR=true CCACHE_DEPEND=true
+
+	# Helm's field manager is the name of its program, so the versions cannot share a directory.
+	export HELM3=$STORE_CACHE/helm-${HELM_VERSIONS[0]}/bin/helm
+	export HELM4=$STORE_CACHE/helm-${HELM_VERSIONS[1]}/bin/helm
 
 	export STORE_RELEASES=$STORE_CACHE/releases
 	export PG_TEST_PORT_DIR=${PG_TEST_PORT_DIR:-$STORE_CACHE/ports}

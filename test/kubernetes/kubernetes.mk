@@ -4,9 +4,10 @@
 # must be on the PATH: kube-apiserver, kube-controller-manager, kubectl; for the first one
 # also etcd, etcdctl, etcdutl.
 
-KUBERNETES_PAGES = doc/kubernetes.md doc/migration.md doc/api-mirror.md doc/undo.md
+KUBERNETES_PAGES = doc/kubernetes.md doc/migration.md doc/api-mirror.md doc/undo.md \
+	doc/recording.md
 
-.PHONY: kubernetes kubernetes-cluster kubernetes-undelete
+.PHONY: kubernetes kubernetes-cluster kubernetes-undelete helm
 kubernetes:
 	$(MAKE) tap PROVE_TESTS='test/tap/103_docs.pl :: $(KUBERNETES_PAGES)' \
 		PROVE_FLAGS=--verbose
@@ -16,3 +17,7 @@ kubernetes-cluster:
 
 kubernetes-undelete:
 	$(MAKE) tap PROVE_TESTS=test/kubernetes/undelete.pl PROVE_FLAGS=--verbose
+
+# scripts/test installs the programs.
+helm:
+	$(srcdir)/scripts/test 533 552 574 575 576

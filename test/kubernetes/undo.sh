@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 #
 # undo.sh
-#	  The cluster of doc/undo.md, whose namespace "shop" has been deleted.
+#	  The cluster of doc/undo.md, with a Deployment in the namespace "shop".
 #
 # Copyright (c) 2026, store contributors
 
@@ -15,7 +15,10 @@ kubectl create namespace shop
 kubectl create deployment web -n shop --image=web:1
 
 # In place of the namespace controller.
-kubectl delete namespace shop --wait=false
-kubectl delete deployment web -n shop
-kubectl get namespace shop -o json | sed '/^ *"kubernetes"$/d' |
-	kubectl replace --raw /api/v1/namespaces/shop/finalize -f -
+delete_shop()
+{
+	kubectl delete namespace shop --wait=false
+	kubectl delete deployment web -n shop
+	kubectl get namespace shop -o json | sed '/^ *"kubernetes"$/d' |
+		kubectl replace --raw /api/v1/namespaces/shop/finalize -f -
+}

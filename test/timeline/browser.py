@@ -72,6 +72,34 @@ class Page(unittest.TestCase):
         self.browser.click("#whole")
         self.assertEqual(len(self.listed()), 4)
 
+    def test_a_release_with_its_health_and_undo_command(self):
+        names = {"meta.helm.sh/release-name": "shop", "meta.helm.sh/release-namespace": "shop"}
+        of_release = {"annotations": names}
+        waiting = [{"name": "app", "state": {"waiting": {"reason": "CrashLoopBackOff"}}}]
+        pods = [
+            state("Pod/web-1", "Deployment/web", status=s)
+            for s in ({}, {"containerStatuses": waiting})
+        ]
+        result = timeline(
+            [state("Deployment/web", None, of_release, spec={"image": n}) for n in (1, 2)],
+            (None, state("Service/cart", None, of_release)),
+            pods,
+            (None, state("ConfigMap/other")),
+        )
+        for (_, entry), change in zip(result.chronological(), ("7.1", "7.1", "9"), strict=True):
+            entry.change = change
+        self.open(result)
+        self.assertEqual(self.texts("#lanes button"), ["Helm release shop", "ConfigMap other"])
+        self.assertEqual(self.texts(".health .action"), ["container app CrashLoopBackOff"])
+        self.assertEqual(len(self.texts(".track .health")), 1)
+        self.browser.click(".undo button")
+        self.assertEqual(self.browser.evaluate("String(getSelection())"), "storectl undo 7.1")
+        self.browser.click("#health")
+        self.assertEqual(self.listed(), ["web", "cart", "other"])
+        self.browser.click("#search")
+        self.browser.call("Input.insertText", text="change:7.1")
+        self.assertEqual(self.listed(), ["web", "cart"])
+
     def test_text_stays_text(self):
         odd = {"managedFields": [{"manager": MARKUP}]}
         pair = [state(f"ConfigMap/{MARKUP}", None, m, data=d) for m, d in (({}, 1), (odd, MARKUP))]

@@ -1,0 +1,183 @@
+"""storectl record, with a real API server.  Run by 533_record.pl."""
+
+import base64
+import json
+import os
+import signal
+import tempfile
+import unittest
+from pathlib import Path
+from unittest.mock import patch
+
+import yaml
+from real_cluster import CHART, Cluster, run, storectl, until
+
+from storectl.errors import CommandError
+from storectl.recording import local_store, recorder, settings
+
+PASSWORD = base64.b64encode(b"hunter2").decode()
+
+
+class Recording(unittest.TestCase):
+    def setUp(self):
+        self.cluster = Cluster(os.environ["KUBECONFIG"])
+        self.home = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.enterContext(patch.dict(os.environ, XDG_DATA_HOME=str(self.home)))
+        self.addCleanup(storectl, "record", "--stop", status=None)
+        self.addCleanup(local_store.stop, settings.home())
+        self.name = self.id().rpartition(".test_")[2].replace("_", "-")[:40].rstrip("-")
+        self.cluster.create_namespace(self.name)
+
+    def create(self, name, namespace=None):
+        self.cluster.kubectl("create", "configmap", name, "-n", namespace or self.name)
+
+    def await_history(self, text, *flags):
+        return until(lambda: text in storectl("history", *flags).stdout)
+
+    def sql(self, query):
+        return run("psql", local_store.start(settings.home()), "-XAtc", query).stdout
+
+    def status(self):
+        return json.loads(storectl("record", "--status", "--json", status=None).stdout)[0]["state"]
+
+    def kubeconfig(self, user="admin", **context):
+        config = yaml.safe_load(
+            Path(self.cluster.kubeconfig.replace("admin.", f"{user}.")).read_text()
+        )
+        config["contexts"][0]["context"] |= context
+        config["contexts"].append({"name": "elsewhere", "context": {"cluster": "gone"}})
+        config["clusters"].append({"name": "gone", "cluster": {"server": "https://127.0.0.1:1"}})
+        path = self.home / f"{user}.yaml"
+        path.write_text(json.dumps(config))
+        self.enterContext(patch.dict(os.environ, KUBECONFIG=str(path)))
+        return path
+
+    def test_start_stop_and_resume(self):
+        path = self.kubeconfig()
+        self.assertIn("--secrets helm", storectl("record", status=2).output)
+        self.assertFalse(settings.home().exists())
+        self.assertRegex(storectl("record", "--secrets=none").stdout, "kept for 7 days")
+        self.assertEqual(settings.home().stat().st_mode & 0o777, 0o700)
+        self.assertEqual(self.sql("SHOW listen_addresses"), "\n")
+        run("kubectl", f"--kubeconfig={path}", "config", "use-context", "elsewhere")
+        self.create("first")
+        self.await_history(f"ConfigMap {self.name}/first")
+        self.assertEqual(self.status(), "recording")
+
+        storectl("record", "--stop")
+        self.assertFalse(local_store.is_running(settings.home()))
+        self.assertEqual(self.status(), "stopped")
+        self.create("second")
+        self.assertNotIn("second", storectl("history").stdout)
+        self.assertIn("30 days", storectl("record", "--origin=/test", "--keep=30d").stdout)
+        self.await_history("second")
+
+        (recording,) = settings.recordings()
+        os.kill(recorder.process_of(recording), signal.SIGKILL)
+        until(lambda: self.status() == "stopped")
+        self.assertIn("30 days", storectl("record", "--context=test").stdout)
+        self.assertIn(
+            "another process", storectl("record", "--origin=/test", "--foreground", status=1).output
+        )
+
+    def test_a_user_of_one_namespace(self):
+        self.kubeconfig("nobody", namespace=self.name)
+        self.assertIn("may list no objects", storectl("record", "--secrets=all", status=1).output)
+        output = storectl("record", "--secrets=all", f"--namespaces={self.name}", status=1).output
+        self.assertIn("nothing can be recorded", output)
+        self.assertEqual(settings.recordings(), [])
+        self.assertNotIn("following", self.sql("SELECT state FROM store.mirrors"))
+
+        self.cluster.kubectl(
+            "-n", self.name, "create", "role", "r", "--verb=*", "--resource=configmaps"
+        )
+        self.cluster.kubectl(
+            "-n", self.name, "create", "rolebinding", "r", "--role=r", "--user=nobody"
+        )
+        output = storectl("record", "--secrets=all").stdout
+        self.assertRegex(
+            output, rf"only in: {self.name}\.\nNot recorded.* deployments\.apps, .* secrets,"
+        )
+        self.create("theirs", "default")
+        self.create("mine")
+        self.await_history("mine")
+        (change,) = json.loads(storectl("history", "--json").stdout)["changes"]
+        storectl("undo", change["change"], "-y", "--wait=0")
+        self.assertNotIn("mine", self.cluster.kubectl("get", "configmaps", "-n", self.name))
+
+        self.cluster.kubectl("-n", self.name, "delete", "rolebinding", "r")
+        storectl("record", "--stop")
+        self.assertIn("nothing can be recorded", storectl("record", status=1).output)
+
+    def test_values_are_stored_only_on_request(self):
+        def stored():
+            """Return the names of the objects that hold the password."""
+            names = set()
+            query = f"SELECT object FROM store.objects WHERE namespace = '{self.name}'"
+            for value in map(json.loads, self.sql(query).splitlines()):
+                if (
+                    PASSWORD in json.dumps(value)
+                    or len(value.get("data", {}).get("release", "")) > 99
+                ):
+                    names.add(f"{value['kind']}/{value['metadata']['name'][:10]}")
+            return names
+
+        self.cluster.helm(4, "install", "-n", self.name, "values", CHART)
+        self.cluster.helm(
+            4,
+            "install",
+            "-n",
+            self.name,
+            "plain",
+            self.empty_chart(),
+            env={"HELM_DRIVER": "configmap"},
+        )
+        embedded = {"manifest": {"kind": "Secret", "data": {"password": PASSWORD}}}
+        gadget = {"apiVersion": "example.com/v1", "kind": "Gadget", "metadata": {"name": "embeds"}}
+        self.cluster.apply(gadget | {"spec": embedded}, "-n", self.name)
+        records = {"Secret/sh.helm.re", "ConfigMap/sh.helm.re"}
+        for secrets, expected in (
+            ("none", set()),
+            ("helm", records),
+            ("all", records | {"Secret/database", "Gadget/embeds"}),
+            ("helm", records),
+            ("none", set()),
+        ):
+            storectl("record", f"--secrets={secrets}")
+            until(lambda expected=expected: stored() == expected)
+        for words in ["--all", "--full"], ["configmap/sh.helm.release.v1.plain.v1", "--full"]:
+            self.assertNotRegex(
+                storectl("history", "-n", self.name, *words).stdout, f"{PASSWORD}|H4sI"
+            )
+
+    def empty_chart(self):
+        (self.home / "chart").mkdir()
+        (self.home / "chart/Chart.yaml").write_text("{apiVersion: v2, name: empty, version: 1.0.0}")
+        return self.home / "chart"
+
+    def test_a_store_that_is_given(self):
+        dsn = os.environ["STORE_DSN"]
+        storectl("grant", "recorder", "write-keys", "--prefix=/prod/", "--create", f"--dsn={dsn}")
+        storectl("grant", "recorder", "write-keys", "--prefix=store/mirror:/prod/", f"--dsn={dsn}")
+        storectl("grant", "recorder", "read", "--origin=/prod", f"--dsn={dsn}")
+        output = storectl(
+            "record", "--secrets=none", "--origin=/prod", f"--dsn={dsn} user=recorder"
+        ).output
+        self.assertIn("could not set how long the history is kept", output)
+        self.create("first")
+        self.await_history("first")
+        self.assertFalse((settings.home() / "store").exists())
+
+    def test_root_and_damaged_settings(self):
+        with patch.object(os, "getuid", lambda: 0):
+            self.assertRaisesRegex(CommandError, "root", local_store.start, settings.home())
+        settings.Recording("/a", "config", "a", "none").save()
+        path = settings.recordings()[0].file("json")
+        for content in "", "[]", '{"origin": 1}', path.read_text().replace('"a"', "null"):
+            path.write_text(content)
+            self.assertIn("not a valid recording", storectl("history", status=1).output)
+        path.unlink()
+
+
+if __name__ == "__main__":
+    unittest.main()

@@ -1,0 +1,11 @@
+# storectl record: its local store, its process, and users with little access.
+
+use strict;
+use warnings;
+
+use Recorded;
+use Test::More;
+
+Recorded::run(Recorded::start_cluster('/registry'), 'test_record.py', 'Recording');
+
+done_testing();

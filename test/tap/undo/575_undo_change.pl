@@ -1,0 +1,11 @@
+# What storectl undo refuses, keeps and repeats.
+
+use strict;
+use warnings;
+
+use Recorded;
+use Test::More;
+
+Recorded::run(Recorded::start_cluster('/registry'), 'test_undo_change.py', qw(Fields Resources));
+
+done_testing();

@@ -1,0 +1,12 @@
+# storectl undo and undelete keep the records of Helm right.
+
+use strict;
+use warnings;
+
+use Recorded;
+use Test::More;
+
+Recorded::run(Recorded::start_cluster('/registry'), 'test_undo_change.py',
+	qw(Releases WithoutValues));
+
+done_testing();
