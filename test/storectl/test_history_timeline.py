@@ -211,6 +211,11 @@ class Page(unittest.TestCase):
             self.assertIn("data.k: changed (hidden)", output)
             self.assertNotRegex(output, "hunter|[0-9a-f]{64}")
 
+    def test_a_record_of_helm_stays_hidden(self):
+        record = state("ConfigMap/sh.helm.release.v1.shop.v1", data={"release": "hunter2"})
+        output = printed(timeline((None, record)), full=True)
+        self.assertRegex(output, r"(?s)\A(?!.*hunter).*release: \(hidden\)")
+
     def test_the_file_is_private_and_whole(self):
         with tempfile.TemporaryDirectory() as directory:
             path = Path(directory, "page.html")

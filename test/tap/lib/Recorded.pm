@@ -13,7 +13,7 @@ Recorded - run Python tests on real API servers, with a home directory for "stor
 =head1 DESCRIPTION
 
 The API servers keep their data in a store of one member, which C<$STORE_DSN> names.  The tests get
-the first one's kubeconfig in C<$KUBECONFIG>, and no variable of libpq.
+the given one's kubeconfig in C<$KUBECONFIG>, and no variable of libpq.
 
 =cut
 
@@ -69,7 +69,7 @@ sub run
 	for my $class ($ENV{CLASSES} ? split(' ', $ENV{CLASSES}) : @classes)
 	{
 		my ($status, $out, $err) =
-		  capture('/usr/bin/python3', '-B', "$top/test/storectl/$file", $class);
+		  capture('/usr/bin/python3', '-B', "$top/test/kubernetes/$file", $class);
 
 		append_to_file($PostgreSQL::Test::Utils::test_logfile, $out);
 		is($status, 0, join ' ', $class, $err =~ /^(?:FAIL|ERROR): (\w+)/mg) or diag($err);

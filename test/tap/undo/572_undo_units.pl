@@ -1,4 +1,4 @@
-# The plans of undelete and revert, without a server.
+# The plans of undo, undelete and revert, without a server.
 
 use strict;
 use warnings;
@@ -15,5 +15,8 @@ for my $group (qw(Volumes Secrets Redirection Revert))
 	  capture('/usr/bin/python3', '-B', "$top/test/storectl/test_undo.py", $group);
 	is($status, 0, join ' ', $group, $err =~ /^(?:FAIL|ERROR): (\w+)/mg) or diag($err);
 }
+
+my ($status, undef, $err) = capture('/usr/bin/python3', '-B', "$top/test/storectl/test_changes.py");
+is($status, 0, join ' ', 'changes', $err =~ /^(?:FAIL|ERROR): (\w+)/mg) or diag($err);
 
 done_testing();

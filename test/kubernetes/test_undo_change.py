@@ -187,6 +187,12 @@ class Fields(ChangeCase):
             status=4,
         )
 
+    def test_another_cluster_is_refused(self):
+        self.apply(configmap("c", a="1"))
+        change = self.made(lambda: self.apply(configmap("c", a="2")))
+        other = f"--kubeconfig={os.environ['OTHER_KUBECONFIG']}"
+        self.refused(change, "could not confirm that .* is the cluster", "-y", other)
+
     def test_gitops_is_named(self):
         labels = {
             "kustomize.toolkit.fluxcd.io/name": "apps",
