@@ -191,6 +191,12 @@ class Store(unittest.TestCase):
             self.assertEqual(json.loads(client.frame()[1])["code"], 3)
             self.assertEqual(client.frame()[0], 0x80 | CLOSE)
 
+    def test_websocket_is_closed_if_its_pongs_are_not_read(self):
+        pings = (bytes([0x80 | PING, 0x80 | 125]) + bytes(4 + 125)) * 1000
+        with closing(WebSocket()) as client, self.assertRaises(ConnectionError):
+            for _ in range(500):
+                client.socket.sendall(pings)
+
     def test_websocket_takes_a_token_as_a_subprotocol(self):
         with closing(WebSocket("/v3/watch", "Sec-WebSocket-Protocol: Bearer, r61.1.a")) as client:
             self.assertEqual(client.headers["sec-websocket-protocol"], "Bearer")

@@ -64,6 +64,18 @@ class Recording(unittest.TestCase):
         self.await_history(f"ConfigMap {self.name}/first")
         self.assertEqual(self.status(), "recording")
 
+        # Neither a repetition nor a mistake disturbs the process.
+        (recording,) = settings.recordings()
+        process = recorder.process_of(recording)
+        storectl("record", "--context=test")
+        other = f"--kubeconfig={os.environ['OTHER_KUBECONFIG']}"
+        self.assertIn("another cluster", storectl("record", other, status=1).output)
+        self.assertEqual(recorder.process_of(recording), process)
+        self.assertIn(
+            "--relist", storectl("record", "--context=test", "--namespaces=a", status=1).output
+        )
+        until(lambda: self.status() == "recording")
+
         storectl("record", "--stop")
         self.assertFalse(local_store.is_running(settings.home()))
         self.assertEqual(self.status(), "stopped")
@@ -72,7 +84,6 @@ class Recording(unittest.TestCase):
         self.assertIn("30 days", storectl("record", "--origin=/test", "--keep=30d").stdout)
         self.await_history("second")
 
-        (recording,) = settings.recordings()
         os.kill(recorder.process_of(recording), signal.SIGKILL)
         until(lambda: self.status() == "stopped")
         self.assertIn("30 days", storectl("record", "--context=test").stdout)

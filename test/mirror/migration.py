@@ -1,6 +1,7 @@
 """Cutovers from a simulated source, and what a mirror refuses to start with."""
 
 import unittest
+from base64 import b64encode
 from pathlib import Path
 
 import psycopg2
@@ -126,6 +127,18 @@ class Migration(MirrorCase):
         self.assertEqual(unchanged, [revision, revision, 1])
         self.assertEqual(restamp(writer), [1, revision, 7])
         self.assertEqual(restamp(self.session, mod=1), [1, 1, 7])
+        many = [Stamps(b"%d" % n, 1, 1, 1, 1)._asdict() for n in range(257)]
+        with self.assertRaisesRegex(CommandError, "too many operations"):
+            call(self.session, "Migration/Restamp", stamps=many)
+
+    def test_costly_password_hash_is_refused(self):
+        def add(verifier):
+            call(self.session, "Auth/UserAdd", name=b"u", hashed_password=b64encode(verifier))
+
+        for verifier in b"$2a$15$" + b"a" * 53, b"$2a$10$" + b"!" * 53, b"SCRAM-SHA-256$":
+            self.assertRaisesRegex(CommandError, "cost 4 to 14", add, verifier)
+        add(b"$2a$14$" + b"a" * 53)
+        call(self.session, "Auth/UserDelete", name=b"u")
 
     def test_second_cutover(self):
         a, b, leased = (self.prefix + name for name in (b"a", b"b", b"leased"))

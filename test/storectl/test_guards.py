@@ -21,7 +21,7 @@ from storectl.errors import CommandError
 from storectl.etcd.client import Etcd
 from storectl.etcd.messages import pb
 from storectl.host import configuration, creation, major_upgrade, server, settings_files, supervisor
-from storectl.mirror import compaction, cutover, feed
+from storectl.mirror import compaction, cutover, feed, users
 from storectl.mirror.follower import Follower
 from storectl.mirror.target import Checkpoint, Conflict, Target
 
@@ -130,6 +130,18 @@ class Guards(unittest.TestCase):
         self.assertFalse(compacts(compaction.HAS_OTHER_HISTORY))
         self.assertTrue(compacts(compaction.HAS_OTHER_HISTORY, "compact"))
         self.assertFalse(compacts(compaction.IS_RETAINED, "compact"))
+
+    def test_cutover_refuses_users_and_keys_that_it_cannot_copy(self):
+        def accounts(verifier):
+            return Mock(roles={}, users={b"root": Mock(verifier=verifier)}, excesses=list)
+
+        with self.assertRaisesRegex(CommandError, 'another user "root"'):
+            list(users.changes(accounts(b"a"), accounts(b"b")))
+        target = Mock(session=Mock(is_superuser=lambda: False))
+        with patch.object(users, "of_source", lambda _: accounts(b"a")):
+            self.assertRaisesRegex(CommandError, "requires a superuser", users.read, Mock(), target)
+        with self.assertRaisesRegex(CommandError, "record of a mirror"):
+            Follower.rename(Mock(prefix=b""), b"store/mirror:/a/")
 
     def test_move_reads_back_its_versions(self):
         def check(*live):

@@ -11,9 +11,8 @@ Without --dsn, --certs or PGHOST, the history is kept in a private store in
 
 import os
 import re
-import subprocess
-import time
 from argparse import ArgumentParser, ArgumentTypeError, Namespace
+from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
 
@@ -26,13 +25,12 @@ from storectl.errors import CommandError, Exit
 from storectl.kube import credentials, kubeconfig
 from storectl.kube.client import Client
 from storectl.mirror import api
-from storectl.output import Table, progress, report, warn
+from storectl.output import Table, report, warn
 from storectl.recording import local_store, settings
 from storectl.recording.settings import Recording
 
 DEFAULT_DURATION = "7 days"
 MAX_SIZE = "4GB"
-PROGRESS_SECONDS = 10
 SECRETS = {
     "none": "No values of Secrets are stored, so undo cannot restore a Secret or a Helm release.",
     "helm": "Helm's records are stored, unencrypted. The values of other Secrets are not.",
@@ -124,42 +122,6 @@ def retain(session: Session, origin: str, wanted: str | None) -> str:
         return "as long as the store's retention rules say, or else 1 hour"
 
 
-def last_words(recording: Recording) -> str:
-    lines = recording.file("log").read_text(errors="replace").splitlines()
-    return "\n".join(line.removeprefix("storectl: ") for line in lines[-4:])
-
-
-def start(recording: Recording, options: Namespace, session: Session) -> list[str]:
-    """Return what the recording cannot see, once it has copied the cluster."""
-    from storectl.mirror.api_target import ApiTarget
-    from storectl.recording import access, recorder
-
-    recorder.stop(recording)
-    target = ApiTarget(session, f"{recording.origin}/".encode())
-    owner, reported_at = target.state.owner, time.monotonic()
-    began = target.now()
-    process = recorder.spawn(recording, relist=options.relist)
-    while True:
-        try:
-            process.wait(0.2)
-            raise CommandError(f"the recording has stopped:\n{last_words(recording)}")
-        except subprocess.TimeoutExpired:
-            status = recorder.status_of(recording, target)
-        is_new = target.state.owner != owner
-        synced_at = target.parts.start.time if target.state.gap else target.state.synced_at
-        if is_new and status.state == "recording" and synced_at > began:
-            break
-        if is_new and status.state == "stalled" and target.now() - began > 2 * PROGRESS_SECONDS:
-            recorder.stop(recording)
-            raise CommandError(f"nothing can be recorded:\n{last_words(recording)}")
-        if time.monotonic() - reported_at > PROGRESS_SECONDS:
-            reported_at = time.monotonic()
-            progress(f"copying the cluster: {len(status.kinds)} kinds so far")
-    copied = {resource.name for resource in status.kinds if resource.kind not in status.stale}
-    served = access.recordable(Client(recording.kubeconfig, recording.context))
-    return sorted(resource.name for resource in served if resource.name not in copied)
-
-
 def describe_start(recording: Recording, kept: str, unseen: list[str]) -> str:
     lines = [
         f'Recording context "{recording.context}" as origin {recording.origin}.',
@@ -177,35 +139,57 @@ def describe_start(recording: Recording, kept: str, unseen: list[str]) -> str:
     return "\n".join(lines)
 
 
+def start(
+    recording: Recording, saved: Recording | None, options: Namespace, client: Client
+) -> list[str]:
+    """Return the kinds that are not recorded.  A failure leaves things as they were."""
+    from storectl.recording import access, recorder
+
+    target = recorder.target_of(recording, connect(options))
+    status = recorder.status_of(recording, target)
+    was_running = status.state != "stopped"
+    if not options.relist:
+        recorder.check_cluster(recording, target, client)
+    if recording != saved or options.relist or status.state != "recording":
+        recording.save()
+        try:
+            status = recorder.restart(recording, target, relist=options.relist)
+        except CommandError:
+            (saved.save if saved else recording.file("json").unlink)()
+            if saved and was_running:
+                recorder.spawn(saved, relist=False)
+            raise
+    copied = {resource.name for resource in status.kinds if resource.kind not in status.stale}
+    return sorted(each.name for each in access.recordable(client) if each.name not in copied)
+
+
 def record(options: Namespace) -> Exit:
     # Other commands import this module too, and should not wait for the libraries.
     from storectl.recording import access, recorder
 
     recording, saved = choose(options)
+    if options.foreground and recorder.process_of(recording) is not None:
+        raise CommandError(f"{recording.origin} is being recorded by another process")
+    client = Client(recording.kubeconfig, recording.context)
     if options.namespaces:
         recording.namespaces, recording.wide_kinds = options.namespaces, []
     elif not saved or (options.relist and not options.foreground):
-        client = Client(recording.kubeconfig, recording.context)
         scope = access.choose_scope(client, client.endpoint.namespace)
         recording.wide_kinds, recording.namespaces = scope
     recording.use_store(options)
-    session = connect(options)
-    kept = retain(session, recording.origin, options.keep)
+    with closing((session := connect(options)).connection):
+        kept = retain(session, recording.origin, options.keep)
     if saved and list(SECRETS).index(recording.secrets) < list(SECRETS).index(saved.secrets):
         warn("the values that were recorded before stay in the history until it expires")
-    recording.save()
     if options.foreground:
-        session.connection.close()
+        recording.save()
         recorder.follow(recording, options)
-    try:
-        unseen = start(recording, options, session)
-    except CommandError:
-        (saved.save if saved else recording.file("json").unlink)()
-        raise
-    summary = {"origin": recording.origin, "context": recording.context, "keep": kept}
-    summary |= {"secrets": recording.secrets}
-    limits = {"namespaces": recording.namespaces, "not_recorded": unseen}
-    report(options, summary | limits, describe_start(recording, kept, unseen))
+    unseen = start(recording, saved, options, client)
+    summary = {
+        name: getattr(recording, name) for name in ("origin", "context", "secrets", "namespaces")
+    }
+    text = describe_start(recording, kept, unseen)
+    report(options, summary | {"keep": kept, "not_recorded": unseen}, text)
     return Exit.OK
 
 
@@ -222,17 +206,14 @@ def named(options: Namespace) -> list[Recording]:
 
 
 def status(options: Namespace) -> Exit:
-    from storectl.mirror.api_target import ApiTarget
     from storectl.recording import recorder
 
     rows = []
     for recording in named(options):
-        found = recorder.Status("stopped", [], [])
+        found = recorder.Status("stopped")
         if recorder.process_of(recording) is not None:
             recording.use_store(options)
-            found = recorder.status_of(
-                recording, ApiTarget(connect(options), f"{recording.origin}/".encode())
-            )
+            found = recorder.status_of(recording, recorder.target_of(recording, connect(options)))
         if found.state != "recording" or found.stale:
             advice = '; resume it with "storectl record"' * (found.state == "stopped")
             warn(f"{recording.origin}: see {recording.file('log')}{advice}")

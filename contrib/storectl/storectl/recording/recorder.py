@@ -11,27 +11,34 @@ import sys
 import time
 from argparse import Namespace
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import NoReturn
 
+from storectl.database import Session
 from storectl.errors import CommandError, Exit
+from storectl.kube.client import Client
 from storectl.kube.discovery import Resource
 from storectl.mirror.api_follower import ApiFollower
+from storectl.mirror.api_gaps import ALL_KINDS
+from storectl.mirror.api_source import identify
 from storectl.mirror.api_target import ApiTarget
 from storectl.mirror.follower import DELAY_SECONDS
 from storectl.mirror.target import UNVERIFIED
+from storectl.output import progress
 from storectl.recording.settings import Recording
 
 COMPARE_SECONDS = 60
 STOP_SECONDS = 10
 POLL_SECONDS = 0.05
+PROGRESS_SECONDS = 10
 
 
 @dataclass
 class Status:
     state: str  # stopped, copying, stalled or recording
-    kinds: list[Resource]
-    stale: list[str]  # kinds that were copied, and can no longer be read
+    kinds: list[Resource] = field(default_factory=list)
+    stale: list[str] = field(default_factory=list)  # copied kinds that can no longer be read
+    synced_at: float = 0  # of the other kinds, on the store's clock
 
 
 def process_of(recording: Recording) -> int | None:
@@ -111,12 +118,56 @@ def status_of(recording: Recording, target: ApiTarget) -> Status:
     is_behind = any(part.reason not in ("stale", UNVERIFIED) for part in parts.open.values())
     # During a gap, the parts tell about the kinds that it does not concern.
     synced_at = parts.start.time if state.gap else state.synced_at
+    is_first = ALL_KINDS in parts.open or not state.synced_at
     if process_of(recording) is None:
         name = "stopped"
-    elif target.now() - (synced_at if state.synced_at else state.updated_at) > DELAY_SECONDS:
+    elif target.now() - (state.updated_at if is_first else synced_at) > DELAY_SECONDS:
         name = "stalled"
     elif is_behind or not synced_at:
         name = "copying"
     else:
         name = "recording" if is_followed else "stalled"
-    return Status(name, kinds, stale)
+    return Status(name, kinds, stale, synced_at)
+
+
+def target_of(recording: Recording, session: Session) -> ApiTarget:
+    return ApiTarget(session, f"{recording.origin}/".encode())
+
+
+def check_cluster(recording: Recording, target: ApiTarget, client: Client) -> None:
+    """The process checks this too, but only after it has replaced one that may be right."""
+    state, found = target.state, identify(client)
+    is_same = (
+        state.cluster_id == found if state.cluster_id and found else state.source == client.server
+    )
+    if target.value and not is_same:
+        raise CommandError(
+            f"{recording.origin} is a recording of another cluster than {client.server}",
+            "Give this one a name with --origin /NAME, or add --relist to replace the copy.",
+        )
+
+
+def last_words(recording: Recording) -> str:
+    lines = recording.file("log").read_text(errors="replace").splitlines()
+    return "\n".join(line.removeprefix("storectl: ") for line in lines[-4:])
+
+
+def restart(recording: Recording, target: ApiTarget, *, relist: bool) -> Status:
+    """Return when the new process has caught up with the cluster."""
+    stop(recording)
+    target.load()
+    owner, began, reported_at = target.state.owner, target.now(), time.monotonic()
+    process = spawn(recording, relist=relist)
+    while process.poll() is None:
+        status = status_of(recording, target)
+        is_new = target.state.owner != owner
+        if is_new and status.state == "recording" and status.synced_at > began:
+            return status
+        if is_new and status.state == "stalled" and target.now() - began > DELAY_SECONDS:
+            stop(recording)
+            raise CommandError(f"nothing can be recorded:\n{last_words(recording)}")
+        if time.monotonic() - reported_at > PROGRESS_SECONDS:
+            reported_at = time.monotonic()
+            progress(f"copying the cluster: {len(status.kinds)} kinds so far")
+        time.sleep(4 * POLL_SECONDS)
+    raise CommandError(f"the recording has stopped:\n{last_words(recording)}")
