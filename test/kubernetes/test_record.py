@@ -13,7 +13,7 @@ import yaml
 from real_cluster import CHART, Cluster, run, storectl, until
 
 from storectl.errors import CommandError
-from storectl.recording import local_store, recorder, settings
+from storectl.recording import local_store, settings
 
 PASSWORD = base64.b64encode(b"hunter2").decode()
 
@@ -66,11 +66,11 @@ class Recording(unittest.TestCase):
 
         # Neither a repetition nor a mistake disturbs the process.
         (recording,) = settings.recordings()
-        process = recorder.process_of(recording)
+        process = recording.process()
         storectl("record", "--context=test")
         other = f"--kubeconfig={os.environ['OTHER_KUBECONFIG']}"
         self.assertIn("another cluster", storectl("record", other, status=1).output)
-        self.assertEqual(recorder.process_of(recording), process)
+        self.assertEqual(recording.process(), process)
         self.assertIn(
             "--relist", storectl("record", "--context=test", "--namespaces=a", status=1).output
         )
@@ -80,16 +80,26 @@ class Recording(unittest.TestCase):
         self.assertFalse(local_store.is_running(settings.home()))
         self.assertEqual(self.status(), "stopped")
         self.create("second")
-        self.assertNotIn("second", storectl("history").stdout)
+        self.cluster.kubectl("delete", "configmap", "first", "kube-root-ca.crt", "-n", self.name)
+        self.assertRegex(storectl("history").output, r"(?s)\A(?!.*second).*recording is stopped")
         self.assertIn("30 days", storectl("record", "--origin=/test", "--keep=30d").stdout)
         self.await_history("second")
+        changes = json.loads(storectl("history", "--json").stdout)["changes"]
+        late = next(each["change"] for each in changes if each["action"] == "deleted")
+        self.assertIn("may be several changes", storectl("undo", late, "-y", status=1).output)
 
-        os.kill(recorder.process_of(recording), signal.SIGKILL)
+        os.kill(recording.process(), signal.SIGKILL)
         until(lambda: self.status() == "stopped")
         self.assertIn("30 days", storectl("record", "--context=test").stdout)
         self.assertIn(
             "another process", storectl("record", "--origin=/test", "--foreground", status=1).output
         )
+
+        storectl("record", "--remove", status=5)
+        self.assertEqual(self.status(), "recording")
+        storectl("record", "--remove", "--yes")
+        self.assertEqual((settings.recordings(), recording.process()), ([], None))
+        self.assertEqual(self.sql("TABLE store.objects") + self.sql("TABLE store.retention"), "")
 
     def test_a_user_of_one_namespace(self):
         self.kubeconfig("nobody", namespace=self.name)
@@ -156,6 +166,7 @@ class Recording(unittest.TestCase):
         ):
             storectl("record", f"--secrets={secrets}")
             until(lambda expected=expected: stored() == expected)
+        self.assertNotIn("modified", storectl("history", "-n", self.name).stdout)
         for words in ["--all", "--full"], ["configmap/sh.helm.release.v1.plain.v1", "--full"]:
             self.assertNotRegex(
                 storectl("history", "-n", self.name, *words).stdout, f"{PASSWORD}|H4sI"

@@ -11,6 +11,9 @@ from real_cluster import CHART, RecordedCase, now, run, storectl, until
 from storectl import cli
 from storectl.undo import ownership
 
+CLAIM = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "d"}}
+CLAIM["spec"] = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+
 
 def configmap(name, metadata=(), **data):
     return {
@@ -132,21 +135,36 @@ class Fields(ChangeCase):
         self.assertEqual(self.get("cm/c")["metadata"]["finalizers"], ["example.com/keep"])
 
     def test_what_may_hold_data_stays(self):
-        spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
-        claim = {
-            "apiVersion": "v1",
-            "kind": "PersistentVolumeClaim",
-            "metadata": {"name": "d"},
-            "spec": spec,
-        }
         space = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "precious"}}
-        change = self.made(lambda: self.apply(claim, space, configmap("c")))
+        change = self.made(lambda: self.apply(CLAIM, space, configmap("c")))
         self.assertIn("keeping what may hold data", self.undo(change))
         self.assertIsNone(self.get("cm/c"))
         for name in "pvc/d", "ns/precious":
             self.assertNotIn("deletionTimestamp", self.get(name)["metadata"])
         self.undo(change, "--include=pvc/d")
         self.assertIsNone(self.get("pvc/d"))
+
+    def test_the_owner_of_a_claim_stays(self):
+        change = self.made(lambda: self.apply(configmap("owner")))
+        self.catch_up()
+        owner = {"apiVersion": "v1", "kind": "ConfigMap", "name": "owner"}
+        owner["uid"] = self.get("cm/owner")["metadata"]["uid"]
+        self.apply(CLAIM | {"metadata": {"name": "d", "ownerReferences": [owner]}})
+        self.catch_up()
+        self.assertIn("and with it: PersistentVolumeClaim/d", self.undo(change))
+        self.assertTrue(self.get("cm/owner"))
+
+    def test_a_later_client_side_apply_is_no_conflict(self):
+        def apply(**data):
+            self.cluster.apply(configmap("c", **data), "-n", self.name)
+
+        apply(a="1", old="1")
+        change = self.made(lambda: apply(a="1", new="1"))
+        apply(a="2", new="1")
+        self.undo(change)
+        self.assertEqual(self.get("cm/c")["data"], {"a": "2", "old": "1"})
+        apply(a="3")
+        self.assertEqual(self.get("cm/c")["data"], {"a": "3"})
 
     def test_an_interrupted_run_is_finished(self):
         self.apply(configmap("a", v="1", debug="1"), configmap("b", v="1", debug="1"))
@@ -256,7 +274,11 @@ class Releases(ChangeCase):
                 "metadata": {"name": "r"},
             }
         )
-        self.assertIn("may hold data: CustomResourceDefinition/refunds", self.undo(upgrade))
+        output = self.undo(upgrade, "--exclude=secret")
+        self.assertRegex(
+            output, "(?s)may hold data: CustomResourceDefinition/ref.*differ from Helm"
+        )
+        self.assertEqual(self.revisions(), [(1, "deployed")])
         self.assertTrue(self.get(f"refunds.{self.name}.example.com/r"))
 
     def test_undelete_after_an_uninstall(self):
@@ -305,7 +327,7 @@ class WithoutValues(ChangeCase):
 
     def test_no_marker_is_written(self):
         def secret(value, **labels):
-            metadata = {"name": "s", "labels": labels}
+            metadata = {"name": "s", "labels": labels, "annotations": {"note": value}}
             return {
                 "apiVersion": "v1",
                 "kind": "Secret",
@@ -357,6 +379,7 @@ class Resources(unittest.TestCase):
         self.assertEqual(self.sql(contents), changed)
         storectl("undo", change, dsn, "-y", "--conflicts=overwrite")
         self.assertEqual(self.sql(contents), before)
+        self.assertIn(f"of change {change}", storectl("undo", f"{change}.1", dsn, status=1).output)
         for wrong, status in ("1e3", 2), ("9" * 30, 2), ("999999999", 1):
             self.assertIn("storectl history", storectl("undo", wrong, dsn, status=status).output)
 

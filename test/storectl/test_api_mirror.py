@@ -487,7 +487,7 @@ class Guards(MirrorCase):
     def test_annotations_that_an_earlier_release_stored_are_redacted(self):
         annotations = {"unknown.example/copy": "hunter2", "meta.helm.sh/release-name": "shop"}
         self.server.write("secrets", "s", {"data": {"a": "Yg=="}}, annotations=annotations)
-        with patch("storectl.mirror.api_objects.redact_annotations", dict):
+        with patch("storectl.kube.redaction.is_safe", lambda _: True):
             self.start()
             self.follows()
             before = self.copy("Secret")["s"]

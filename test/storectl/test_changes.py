@@ -330,6 +330,20 @@ class Plans(unittest.TestCase):
         ):
             self.assertEqual(action(None, value, value, "overwrite"), change_plan.HOLDS_DATA)
 
+    def test_no_claim_is_scaled_away(self):
+        def replicas(policy):
+            spec = {"persistentVolumeClaimRetentionPolicy": {"whenScaled": policy}}
+            sides = [
+                state("StatefulSet/s", spec=spec | {"replicas": n, "image": n}) for n in (1, 3)
+            ]
+            wanted = decided(*sides, sides[1]).steps[0].wanted["spec"]
+            cluster = Mock(autoscaler_of=lambda _: None)
+            cluster.resource.return_value.version = "v1"
+            reverted = edits.ApiObject(cluster, sides[0]).wanted(*sides)["spec"]
+            return [(each["replicas"], each["image"]) for each in (wanted, reverted)]
+
+        self.assertEqual((replicas("Retain"), replicas("Delete")), ([(1, 1)] * 2, [(3, 1)] * 2))
+
     def test_a_secret_without_values_is_trusted_only_at_its_version(self):
         def secret(value, version, **more):
             return state(

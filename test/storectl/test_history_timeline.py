@@ -12,7 +12,7 @@ from unittest.mock import Mock, patch
 
 from storectl.errors import CommandError
 from storectl.history import entries, page, report, text, writes
-from storectl.history.coverage import Gap
+from storectl.history.coverage import Gap, gap_warnings
 from storectl.history.query import Query, Selection
 from storectl.secrecy import LAST_APPLIED
 from storectl.history.writes import Identity, Write
@@ -137,6 +137,12 @@ class Noise(unittest.TestCase):
             [(entry.identity.name, entry.notes) for _, entry in result.chronological()],
             [("b", ["time uncertain: relist"]), ("c", [])],
         )
+
+    def test_an_outage_has_one_warning(self):
+        gaps = [Gap("/r/", "delay", START, START, n, 30, "", f"Kind{n}") for n in range(20)]
+        gaps.append(Gap("/r/", "delay", START, None, 40, None, "", "Pod"))
+        first, second = gap_warnings(gaps)
+        self.assertRegex(first + second, "of 20 kinds of objects.*of Pod objects .* to now")
 
     def test_objects_of_any_shape(self):
         rng = random.Random(42)

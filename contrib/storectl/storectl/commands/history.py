@@ -45,6 +45,9 @@ from storectl.secrecy import conceal_text
 from storectl.visibility import Visibility
 
 DEFAULT_LIMIT = 100_000
+STOPPED = (
+    'the recording is stopped, so recent changes are missing; resume it with "storectl record"'
+)
 GONE = "RS410"  # the SQLSTATE for a time before the retained history
 
 # Values are fetched as text, to keep all digits and to tell a JSON null from a missing field.
@@ -234,7 +237,7 @@ def period(session: Session, options: Namespace) -> tuple[datetime | None, datet
     return row["since"], row["until"]
 
 
-def show_timeline(session: Session, options: Namespace) -> None:
+def show_timeline(session: Session, options: Namespace, warnings: list[str]) -> None:
     # A write has the time of its submission, so fix the period before select() waits for it.
     since, until = period(session, options)
     title, selections = select(session, options)
@@ -248,6 +251,7 @@ def show_timeline(session: Session, options: Namespace) -> None:
         *(since, until, options.limit, options.all),
     )
     result = report.build(session, query)
+    result.warnings += warnings
     if options.html:
         page.write(result, options.html)
     if options.json:
@@ -276,5 +280,11 @@ def run(options: Namespace) -> Exit:
     if options.namespace is None:
         options.all_namespaces |= bool(recording and not options.target)
         options.namespace = "default"
-    (show_timeline if is_timeline else show_fields)(connect(options), options)
+    warnings = [STOPPED] if recording and recording.process() is None else []
+    if is_timeline:
+        show_timeline(connect(options), options, warnings)
+    else:
+        show_fields(connect(options), options)
+        for warning in warnings:
+            warn(warning)
     return Exit.OK

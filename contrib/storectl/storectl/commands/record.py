@@ -25,9 +25,9 @@ from storectl.errors import CommandError, Exit
 from storectl.kube import credentials, kubeconfig
 from storectl.kube.client import Client
 from storectl.mirror import api
-from storectl.output import Table, report, warn
+from storectl.output import Table, confirm, report, warn
 from storectl.recording import local_store, settings
-from storectl.recording.settings import Recording
+from storectl.recording.settings import RULE, Recording
 
 DEFAULT_DURATION = "7 days"
 MAX_SIZE = "4GB"
@@ -40,7 +40,6 @@ SECRETS_HINT = """Add one of these:
 --secrets none: store no values; undo then cannot restore a Secret or an uninstalled release
 --secrets helm: store Helm's release records, which contain each chart's values and Secrets
 --secrets all: store the values of all Secrets"""
-RULE = "SELECT duration::text FROM store.retention WHERE kind IS NULL AND origin = %s"
 
 
 def duration(text: str) -> str:
@@ -63,7 +62,8 @@ def configure(parser: ArgumentParser) -> None:
     one_of("--foreground", action="store_true", help="keep running, as under a service manager")
     one_of("--status", action="store_true", help="list the recordings")
     one_of("--stop", action="store_true", help="stop all recordings, or the one that is named")
-    arguments.define(parser, run)
+    one_of("--remove", action="store_true", help="delete the named recording, with its history")
+    arguments.define(parser, run, confirms=True)
 
 
 def absolute(files: str) -> str:
@@ -168,7 +168,7 @@ def record(options: Namespace) -> Exit:
     from storectl.recording import access, recorder
 
     recording, saved = choose(options)
-    if options.foreground and recorder.process_of(recording) is not None:
+    if options.foreground and recording.process() is not None:
         raise CommandError(f"{recording.origin} is being recorded by another process")
     client = Client(recording.kubeconfig, recording.context)
     if options.namespaces:
@@ -188,8 +188,9 @@ def record(options: Namespace) -> Exit:
     summary = {
         name: getattr(recording, name) for name in ("origin", "context", "secrets", "namespaces")
     }
+    local_dsn = options.dsn if recording.is_local else None
     text = describe_start(recording, kept, unseen)
-    report(options, summary | {"keep": kept, "not_recorded": unseen}, text)
+    report(options, summary | {"keep": kept, "not_recorded": unseen, "local_dsn": local_dsn}, text)
     return Exit.OK
 
 
@@ -211,7 +212,7 @@ def status(options: Namespace) -> Exit:
     rows = []
     for recording in named(options):
         found = recorder.Status("stopped")
-        if recorder.process_of(recording) is not None:
+        if recording.process() is not None:
             recording.use_store(options)
             found = recorder.status_of(recording, recorder.target_of(recording, connect(options)))
         if found.state != "recording" or found.stale:
@@ -232,22 +233,40 @@ def status(options: Namespace) -> Exit:
     return Exit.OK if is_healthy else Exit.DEGRADED
 
 
+def stop_idle_store() -> None:
+    if not any(each.is_local and each.process() is not None for each in settings.recordings()):
+        local_store.stop(settings.home())
+
+
 def stop(options: Namespace) -> Exit:
     from storectl.recording import recorder
 
     stopped = named(options)
     for recording in stopped:
         recorder.stop(recording)
-    local = [each for each in settings.recordings() if each.is_local]
-    if local and all(recorder.process_of(each) is None for each in local):
-        local_store.stop(settings.home())
+    stop_idle_store()
     origins = [recording.origin for recording in stopped]
     text = f'Stopped {", ".join(origins)}. The history stays; resume with "storectl record".'
     report(options, {"stopped": origins}, text)
     return Exit.OK
 
 
+def remove(options: Namespace) -> Exit:
+    from storectl.recording import recorder
+
+    recording, *others = named(options)
+    if others:
+        raise CommandError("there are several recordings", "Use --origin.", Exit.USAGE)
+    confirm(options, f"This deletes the recording {recording.origin} with its history.")
+    recording.use_store(options)
+    recorder.remove(recording, connect(options))
+    stop_idle_store()
+    report(options, {"removed": recording.origin}, f"Removed {recording.origin}.")
+    return Exit.OK
+
+
 def run(options: Namespace) -> Exit:
     if options.kubeconfig == "":
         raise CommandError("--kubeconfig must not be empty", code=Exit.USAGE)
-    return (status if options.status else stop if options.stop else record)(options)
+    actions = {"status": status, "stop": stop, "remove": remove}
+    return next((run for name, run in actions.items() if getattr(options, name)), record)(options)

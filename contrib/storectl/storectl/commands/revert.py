@@ -36,7 +36,7 @@ from storectl.kube.objects import dig
 from storectl.kube.redaction import is_redacted
 from storectl.output import confirm, progress, report, warn
 from storectl.recording import settings
-from storectl.undo import edits, manifests, ownership
+from storectl.undo import edits, inversion, manifests, ownership
 from storectl.undo import options as shared
 from storectl.undo.cluster import Cluster
 from storectl.undo.dating import Dating, is_mirrored
@@ -220,6 +220,8 @@ def explain(cluster: Cluster | None, target: Target, past: Object, live: Object)
         warn(f"the objects in the namespace are not reverted; {hint}")
     if cluster:
         edits.warn_of_autoscaler(cluster, target, past, live)
+    if cluster and inversion.drops_claims(past, live):
+        edits.warn_of_claims(target, 'to do so anyway, use "kubectl scale"')
     writers = managed_fields.writers(past, live)
     if (release := helm.release_of(live)) and any(map(helm.is_manager, writers)):
         warn(f"{release} was upgraded since, and its record is not reverted; {hint}")

@@ -184,6 +184,8 @@ def explain(creator: Creator) -> None:
         warn(f"these exist, but with other content: {listing(creator.different)}; {hint}")
     states = [state for state in creator.plan if state.action == RESTORE]
     edits.warn_of_controllers([state.object for state in states])
+    if records := [s for s in creator.plan if s.record and s.action == rules.FILTERED]:
+        warn(f"Helm will not know its releases without {listing(records)}")
     releases = set(filter(None, (helm.release_of(state.object) for state in states)))
     for release in sorted(releases - {s.record.release for s in creator.plan if s.record}):
         warn(f'if {release} was upgraded or uninstalled, use "storectl undo" to restore its record')

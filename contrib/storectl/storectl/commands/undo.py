@@ -30,7 +30,7 @@ from storectl.undo import change_coverage, completeness, rules, sql_change
 from storectl.undo import options as shared
 from storectl.undo.api_change import ApiChange
 from storectl.undo.api_plan import CANNOT
-from storectl.undo.change_plan import CONFLICT, DELETE, HOLDS_DATA, WRITES, ChangePlan
+from storectl.undo.change_plan import CONFLICT, DELETE, HOLDS_DATA, KEPT, WRITES, ChangePlan
 from storectl.undo.cluster import Cluster
 from storectl.undo.selection import Selection
 from storectl.undo.states import amount, listing
@@ -114,6 +114,7 @@ def prepare(session: Session, options: Namespace) -> Prepared:
             raise CommandError("the change is still being made", "Repeat the command later.")
         if not items:
             raise CommandError("this change deleted all that it created; there is nothing to undo")
+        changes.find_dependents(session, items)
         lacks += change_coverage.lacks(session, cluster, change, items, found)
     if lacks:
         hint = "Nothing was written. Use --partial to undo what is known."
@@ -160,8 +161,9 @@ def explain(plan: ChangePlan, found: Selection) -> None:
     lost = [s.state for s in plan.with_action(DELETE) if is_redacted(s.state.object)]
     if lost:
         warn(f"the values of {listing(lost)} are not in the history, so their deletion is final")
-    if plan.with_action(rules.FILTERED) and any(s.state.record for s in plan.with_action(*WRITES)):
-        warn("what is filtered out will differ from Helm's record until the next upgrade")
+    is_partial = plan.with_action(rules.FILTERED, KEPT)
+    for release in sorted({s.record.release for s in plan.states if s.record and is_partial}):
+        warn(f"a part is left out, so the objects of {release} can differ from Helm's record")
 
 
 def check(plan: ChangePlan, options: Namespace) -> list[str]:

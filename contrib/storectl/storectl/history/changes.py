@@ -59,7 +59,7 @@ class Fact:
 
 
 def is_routine(write: Write, managers: list[str]) -> bool:
-    if write.is_status or write.was_terminating:
+    if write.is_status or write.was_terminating or noise.is_rewritten(write):
         return True
     if write.identity.origin == "sql":
         return False

@@ -2,7 +2,7 @@
 
 from collections import defaultdict
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 
 from storectl.database import Session
@@ -129,7 +129,31 @@ def unmirrored_warnings(session: Session, query: Query, origins: set[str]) -> It
             yield f'mirror "{row["prefix"]}" does not copy these kinds: {", ".join(missing)}'
 
 
+def merged(gaps: list[Gap]) -> list[Gap]:
+    """An outage makes a part for every kind.  Combine those that overlap and have one reason."""
+    groups: list[list[Gap]] = []
+    for gap in gaps:
+        for group in groups[-MAX_NAMED:] if gap.kind else ():
+            other = group[0]
+            is_alike = other.kind and (other.prefix, other.reason) == (gap.prefix, gap.reason)
+            if is_alike and (other.touches(gap.first or 0) or gap.touches(other.first or 0)):
+                group.append(gap)
+                break
+        else:
+            groups.append([gap])
+    result = []
+    for group in groups:
+        kinds = sorted({gap.kind for gap in group if gap.kind})
+        names = ", ".join(kinds) if len(kinds) <= MAX_NAMED else f"{len(kinds)} kinds of"
+        starts, ends = [gap.since for gap in group], [gap.until for gap in group]
+        since = min(filter(None, starts)) if all(starts) else None
+        until = max(filter(None, ends)) if all(ends) else None
+        result.append(replace(group[0], kind=names or None, since=since, until=until))
+    return result
+
+
 def gap_warnings(gaps: list[Gap]) -> Iterator[str]:
+    gaps = merged(gaps)
     yield from map(str, gaps[:MAX_NAMED])
     if len(gaps) > MAX_NAMED:
         yield f"mirrors have {len(gaps) - MAX_NAMED} earlier gaps; see store.mirror_gaps"

@@ -164,7 +164,7 @@ class Collector:
         outside_status = [each for each in changed if not is_status(each)]
         if write.type == "MODIFIED" and not outside_status:
             return Noise.STATUS
-        if self.completes_deletion(write):
+        if self.completes_deletion(write) or noise.is_rewritten(write):
             return Noise.CONTROLLER
         if self.query.names_kinds:
             return None

@@ -13,6 +13,7 @@ from storectl.history.diff import Difference, Object
 from storectl.history.writes import Write, maps
 from storectl.kube import managed_fields
 from storectl.kube.objects import dig
+from storectl.kube.redaction import is_redacted
 
 # A mirror watches each kind separately, so it can record an effect before its cause.
 LOOKAHEAD, LOOKAHEAD_WRITES = timedelta(seconds=2), 100
@@ -44,6 +45,14 @@ def managers(write: Write) -> list[str]:
 
 def is_by_hand(write: Write) -> bool:
     return any(map(managed_fields.is_interactive, managers(write)))
+
+
+def is_rewritten(write: Write) -> bool:
+    """Tell whether a mirror has only stored the same version with other values of Secrets."""
+    if not (write.before and write.after):
+        return False
+    old, new = (dig(state, "metadata", "resourceVersion") for state in (write.before, write.after))
+    return old == new and is_redacted(write.before) != is_redacted(write.after)
 
 
 def is_child(write: Write) -> bool:
@@ -89,6 +98,8 @@ def is_routine(write: Write, difference: Difference) -> bool:
         labels = dig(write.after, "spec", "template", "metadata", "labels")
         was, now = (dig(state, "metadata", "labels") for state in (write.before, write.after))
         return not was and now == labels
+    if kind in ("ReplicaSet", "Pod") and path.startswith("metadata.ownerReferences"):
+        return True  # orphaned or adopted
     if path.startswith("metadata.finalizers") and not write.was_terminating:
         return not lost_finalizers(write)
     if (kind, path) in BINDINGS:

@@ -1,5 +1,6 @@
 """Secrets whose values a mirror did not store."""
 
+import re
 from collections.abc import Iterator
 from typing import Any
 
@@ -17,11 +18,19 @@ def annotations_of(secret: Object) -> dict[str, str]:
     return found if isinstance(found, dict) else {}
 
 
+def unsafe_annotations(secret: Object) -> dict[str, str]:
+    return {k: v for k, v in annotations_of(secret).items() if not (is_safe(k) or k in COPIES)}
+
+
+def is_marker(value: object) -> bool:
+    return bool(re.fullmatch(r"\(redacted( [0-9a-f]{16})?\)", str(value)))
+
+
 def redact_annotations(secret: Object) -> Object:
     """Known copies of the Secret are dropped.  Undo must know of any other loss."""
     metadata = {k: v for k, v in secret["metadata"].items() if k != "annotations"}
     kept = {
-        name: value if is_safe(name) else REDACTED_ANNOTATION
+        name: value if is_safe(name) or is_marker(value) else REDACTED_ANNOTATION
         for name, value in annotations_of(secret).items()
         if name not in COPIES
     }
@@ -29,7 +38,7 @@ def redact_annotations(secret: Object) -> Object:
 
 
 def redacted_annotations(secret: Object) -> list[str]:
-    return [name for name, value in annotations_of(secret).items() if value == REDACTED_ANNOTATION]
+    return [name for name, value in annotations_of(secret).items() if is_marker(value)]
 
 
 def secrets_in(value: Object) -> Iterator[Object]:

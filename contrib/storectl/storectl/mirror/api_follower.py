@@ -83,7 +83,7 @@ class ApiFollower:
             raise CommandError(message, 'Use the column NAME of "kubectl api-resources".')
         if not self.options.relist:
             message = (
-                f"the copy has {dropped}, which --kinds, --skip-kinds or --namespaces leaves out"
+                f"the copy has {dropped}, which the new choice of kinds or namespaces leaves out"
             )
             raise CommandError(message, "Add --relist to delete them from the copy.")
 

@@ -12,7 +12,12 @@ from storectl.keys import MAX_KEY_BYTES
 from storectl.kube import helm
 from storectl.kube.client import Object
 from storectl.kube.discovery import Resource
-from storectl.kube.redaction import REDACTED, redact_annotations, redact_embedded
+from storectl.kube.redaction import (
+    REDACTED,
+    redact_annotations,
+    redact_embedded,
+    unsafe_annotations,
+)
 
 MAX_DEPTH = 128  # STORE_MAX_DEPTH
 HEAD_BYTES = 160  # of a value; they include its stamp
@@ -89,11 +94,17 @@ class Redactor:
         self.keeps_records = keeps_records  # of Helm
         self.key = secrets.token_bytes(32)
         self.stored = {
-            secret["metadata"]["uid"]: (secret["metadata"]["resourceVersion"], secret["data"])
+            secret["metadata"]["uid"]: (secret["metadata"]["resourceVersion"], values)
             for secret in stored
-            if secret.get("data") and all(v.startswith(REDACTED) for v in secret["data"].values())
+            if (values := self.values(secret))
+            and all(v.startswith(REDACTED) for v in values.values())
         }
         self.aliases: dict[str, dict[str, str]] = {}  # stored markers, by uid and own marker
+
+    def values(self, secret: Object) -> dict[str, str]:
+        """Return what is hidden.  No key of "data" has the slash that marks an annotation."""
+        data = None if self.keeps_records and helm.is_record(secret) else secret.get("data")
+        return (data or {}) | {f"/{k}": v for k, v in unsafe_annotations(secret).items()}
 
     def marker(self, *parts: str) -> str:
         digest = hmac.digest(self.key, json.dumps(parts).encode(), "sha256")
@@ -113,9 +124,12 @@ class Redactor:
         return {name: aliases.get(marker, marker) for name, marker in own.items()}
 
     def redact(self, secret: Object) -> Object:
-        data = None if self.keeps_records and helm.is_record(secret) else secret.get("data")
-        markers = {"data": self.markers(secret["metadata"], data)} if data else {}
-        return redact_annotations(secret) | markers
+        result, values = redact_annotations(secret), self.values(secret)
+        markers = self.markers(secret["metadata"], values) if values else {}
+        for name in (name for name in markers if name.startswith("/")):
+            result["metadata"]["annotations"][name[1:]] = markers[name]
+        data = {name: marker for name, marker in markers.items() if not name.startswith("/")}
+        return result | ({"data": data} if data else {})
 
 
 class Renderer:

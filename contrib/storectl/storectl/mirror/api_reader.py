@@ -27,6 +27,8 @@ from storectl.output import warn
 WATCH_SECONDS = (40, 55)
 # A watch that stays idle this long after a list has delivered all that the list showed.
 SETTLE_SECONDS = 3
+# After a longer pause, a watch's events are late until it has run so long and is idle.
+PAUSE_SECONDS, BACKLOG_SECONDS = 2, 0.5
 # A kind waits one --compare-interval for each so many objects, which bounds the average cost.
 OBJECTS_PER_INTERVAL = 2000
 WHOLE_COMPARISON_EVERY = 10  # the others read only metadata
@@ -76,11 +78,16 @@ class Reader:
         self.repair: Gap | None = None  # a comparison asks for a relist
         self.heard_at = 0.0  # the queue has all earlier changes
         self.is_idle = False  # the watch has delivered everything, and waits
+        self.watched_at = -math.inf  # when a watch or a list last told of the present
+        self.has_backlog = False  # the watch may be delivering the changes of a pause
+        self.backlog_until = math.inf
         self.failures = 0  # in a row, while the API server was available
         self.problem = ""  # why the kind cannot be followed
         self.is_skipped = False
 
     def current_at(self) -> float:
+        if self.has_backlog and not (self.is_idle and time.monotonic() >= self.backlog_until):
+            return 0
         return math.inf if self.is_idle and not self.repair else self.heard_at
 
     def needs_comparison(self) -> bool:
@@ -140,27 +147,34 @@ class Reader:
             self.interruptions += 1  # voids a comparison that is under way
             self.verified, self.repair = self.interruptions, None
         self.failures, self.problem = 0, ""
+        self.watched_at, self.has_backlog = time.monotonic(), False
         self.write(self.channel.version)
 
     def on_idle(self, is_idle: bool) -> None:
         if self.repair:
             raise CommandError("a repair is due")
+        now = time.monotonic()
         if self.is_idle:
             self.heard_at = time.time()
-        self.is_idle = is_idle
+            self.has_backlog &= now < self.backlog_until
+        self.backlog_until = min(self.backlog_until, now + BACKLOG_SECONDS)
+        self.is_idle, self.watched_at = is_idle, now
 
     def watch(self) -> None:
         seconds, began = random.randint(*WATCH_SECONDS), time.monotonic()
         events = self.channel.watch(self.resource, self.position.version, seconds, self.on_idle)
+        self.has_backlog |= began - self.watched_at > PAUSE_SECONDS
+        self.backlog_until = math.inf
         for event, item in events:
             version = str(item["metadata"]["resourceVersion"])
+            gap = Gap("delay") if self.has_backlog else None
             if event == "BOOKMARK":
                 self.write(version)
             elif event == "DELETED":
-                self.write(version, self.renderer.key(item["metadata"]))
+                self.write(version, self.renderer.key(item["metadata"]), gap=gap)
             else:
                 rendered = self.renderer.render(item)
-                self.write(version, rendered.key, rendered)
+                self.write(version, rendered.key, rendered, gap=gap)
         if time.monotonic() - began < seconds - 5:
             self.distrust()
             self.channel.sleep(0.2)

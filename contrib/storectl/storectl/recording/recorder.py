@@ -25,12 +25,13 @@ from storectl.mirror.api_target import ApiTarget
 from storectl.mirror.follower import DELAY_SECONDS
 from storectl.mirror.target import UNVERIFIED
 from storectl.output import progress
-from storectl.recording.settings import Recording
+from storectl.recording.settings import RULE, Recording
 
 COMPARE_SECONDS = 60
 STOP_SECONDS = 10
 POLL_SECONDS = 0.05
 PROGRESS_SECONDS = 10
+SETTLE_SECONDS = 2  # after this, a new change no longer counts as one of the pause
 
 
 @dataclass
@@ -41,19 +42,9 @@ class Status:
     synced_at: float = 0  # of the other kinds, on the store's clock
 
 
-def process_of(recording: Recording) -> int | None:
-    """Return the ID of the running process.  It is 0 for a moment after the start."""
-    with suppress(FileNotFoundError), recording.file("lock").open() as lock:
-        try:
-            fcntl.flock(lock, fcntl.LOCK_SH | fcntl.LOCK_NB)
-        except BlockingIOError:
-            return int(lock.read() or 0)
-    return None
-
-
 def stop(recording: Recording) -> None:
     deadline, signaled = time.monotonic() + STOP_SECONDS, None
-    while (pid := process_of(recording)) is not None:
+    while (pid := recording.process()) is not None:
         is_late = time.monotonic() > deadline
         if pid and (is_late or pid != signaled):
             with suppress(ProcessLookupError):
@@ -65,8 +56,8 @@ def stop(recording: Recording) -> None:
 def follow(recording: Recording, options: Namespace) -> NoReturn:
     """Be the process.  The options name the store."""
     with recording.file("lock").open("a") as lock:
-        # process_of() holds the lock for a moment.
-        if process_of(recording) is None:
+        # Recording.process() holds the lock for a moment.
+        if recording.process() is None:
             lock.truncate(0)  # while this process has the lock, nobody must read the old ID
         for _ in range(int(1 / POLL_SECONDS)):
             with suppress(BlockingIOError):
@@ -119,7 +110,7 @@ def status_of(recording: Recording, target: ApiTarget) -> Status:
     # During a gap, the parts tell about the kinds that it does not concern.
     synced_at = parts.start.time if state.gap else state.synced_at
     is_first = ALL_KINDS in parts.open or not state.synced_at
-    if process_of(recording) is None:
+    if recording.process() is None:
         name = "stopped"
     elif target.now() - (state.updated_at if is_first else synced_at) > DELAY_SECONDS:
         name = "stalled"
@@ -161,7 +152,7 @@ def restart(recording: Recording, target: ApiTarget, *, relist: bool) -> Status:
     while process.poll() is None:
         status = status_of(recording, target)
         is_new = target.state.owner != owner
-        if is_new and status.state == "recording" and status.synced_at > began:
+        if is_new and status.state == "recording" and status.synced_at > began + SETTLE_SECONDS:
             return status
         if is_new and status.state == "stalled" and target.now() - began > DELAY_SECONDS:
             stop(recording)
@@ -171,3 +162,15 @@ def restart(recording: Recording, target: ApiTarget, *, relist: bool) -> Status:
             progress(f"copying the cluster: {len(status.kinds)} kinds so far")
         time.sleep(4 * POLL_SECONDS)
     raise CommandError(f"the recording has stopped:\n{last_words(recording)}")
+
+
+def remove(recording: Recording, session: Session) -> None:
+    """Delete the copy, the retained history and the settings, in an order that can be repeated."""
+    stop(recording)
+    target = target_of(recording, session)
+    if target.value:
+        target.remove()
+    if session.value(RULE, recording.origin):
+        session.rows("SELECT store.retain(NULL, NULL, origin => %s)", recording.origin)
+    for suffix in "log", "lock", "json":
+        recording.file(suffix).unlink(missing_ok=True)

@@ -1,5 +1,6 @@
 """What a user's recordings are, so that other commands find them without options."""
 
+import fcntl
 import json
 import os
 import re
@@ -23,6 +24,7 @@ LIBPQ_VARIABLES = {
     **{f"PG{name.upper()}": name for name in ("sslmode", "sslcert", "sslkey", "sslrootcert")},
     "PGDATABASE": "dbname",
 }
+RULE = "SELECT duration::text FROM store.retention WHERE kind IS NULL AND origin = %s"
 
 
 def home() -> Path:
@@ -52,6 +54,15 @@ class Recording:
         for directory in home(), self.file("json").parent:
             directory.mkdir(mode=0o700, parents=True, exist_ok=True)
         write_file(self.file("json"), json.dumps(asdict(self), indent=4).encode() + b"\n")
+
+    def process(self) -> int | None:
+        """Return the ID of the running process.  It is 0 for a moment after the start."""
+        with suppress(FileNotFoundError), self.file("lock").open() as lock:
+            try:
+                fcntl.flock(lock, fcntl.LOCK_SH | fcntl.LOCK_NB)
+            except BlockingIOError:
+                return int(lock.read() or 0)
+        return None
 
     def use_store(self, options: Namespace) -> None:
         """Set the options for a connection, and start the local store if it is stopped."""

@@ -25,6 +25,7 @@ from storectl.undo.change_plan import (
 from storectl.undo.cluster import Cluster, in_parallel, is_terminating
 from storectl.undo.creation import Creator
 from storectl.undo.execution import Stage, Task, stage_of_edit, stage_of_removal
+from storectl.undo.rules import FILTERED
 from storectl.undo.states import RESTORE, State
 
 METADATA = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1,application/json"
@@ -83,7 +84,9 @@ class ApiChange(Creator):
         except ApiError as error:
             if error.status not in INVALID:
                 return
-            can_replace = step.item.is_recreated and not (holds_data(state, live) or step.conflicts)
+            can_replace = step.item.is_recreated and not (
+                holds_data(step.item, live) or step.conflicts
+            )
             is_other = step.item.after and edits.has_changed(step.item.after, live)
             if state.action == REVERT and can_replace and not (is_other or limitation(state)):
                 state.action = REPLACE
@@ -118,7 +121,7 @@ class ApiChange(Creator):
         newest = {record.release: record for record in sorted(records)}
         for release, record in newest.items():
             own = [s.state for s in steps if s.state.record and s.state.record.release == release]
-            if not any(self.change.filters.pass_(state) for state in own):
+            if all(state.action == FILTERED for state in own):
                 continue
             is_changed = any(s.conflicts for s in steps if s.state in own)
             if is_changed or self.newest_version(records[record]) > record.version:
@@ -133,8 +136,10 @@ class ApiChange(Creator):
             if not (before and after and live) or step.state.action in (CONFLICT, KEPT):
                 continue
             counts = [dig(each, *inversion.REPLICAS) for each in (before, after, live)]
-            if counts[1] not in (counts[0], counts[2]):
+            if counts[1] not in (counts[0], counts[2]) and not step.keeps_claims:
                 edits.warn_of_autoscaler(self.cluster, step.state, before, live)
+            if step.keeps_claims:
+                edits.warn_of_claims(step.state, "to do so anyway, add --include TYPE/NAME")
             if manifests.owner_names(before) != manifests.owner_names(after):
                 warn(f"the ownerReferences of {step.state} have changed too, and are not reverted")
             edits.warn_of_owner(step.state, live)

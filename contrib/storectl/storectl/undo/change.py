@@ -2,7 +2,8 @@
 
 import re
 import time
-from dataclasses import dataclass
+from collections import defaultdict
+from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from typing import Any
@@ -19,6 +20,13 @@ from storectl.undo.states import State
 
 FIND_HINT = 'Use the number after "change" in the output of "storectl history".'
 STORED = "SELECT previous_value FROM store.key_history WHERE (revision, ordinal) = (%s, %s)"
+# Controllers make these again.  A Pod's own claims end with the Pod in any case.
+OWNERSHIP = """
+    SELECT api_group, kind, coalesce(namespace, '') AS namespace, name, uid::text,
+        jsonb_path_query_array(object, '$.metadata.ownerReferences[*].uid') AS owners
+    FROM {table} WHERE (%(namespaces)s && ARRAY['', coalesce(namespace, '')]) AND kind NOT IN
+        ('ControllerRevision', 'EndpointSlice', 'Event', 'Lease', 'Pod', 'ReplicaSet') {origin}
+"""
 UNREADABLE = {"unreadable": "hidden by a grant, or too complex"}
 
 
@@ -30,6 +38,7 @@ class Item:
     before: Object | None
     after: Object | None
     is_recreated: bool
+    dependents: list[Identity] = field(default_factory=list)
 
 
 def parse_id(text: str) -> Position:
@@ -55,8 +64,10 @@ def find(session: Session, position: Position) -> Change:
     for write in read_writes(session, None, [position]):
         period = write.at, write.at + MAX_DURATION
         found = lookup.changes_of(session, write.identity.origin, [position], *period)
-        if position in found:
-            return found[position]
+        if (change := found.get(position)) and change.facts[0].position == position:
+            return change
+        if change:
+            raise CommandError(f"this is not an ID, but a write of change {change.id}", FIND_HINT)
     hint = f"{FIND_HINT} The change may have left the history, or be hidden from this role."
     raise CommandError("there is no change with this ID", hint)
 
@@ -71,7 +82,7 @@ def settle(session: Session, change: Change) -> None:
 
 def with_floats(value: Any) -> Any:
     if isinstance(value, dict):
-        return {name: with_floats(field) for name, field in value.items()}
+        return {name: with_floats(each) for name, each in value.items()}
     if isinstance(value, list):
         return list(map(with_floats, value))
     return float(value) if isinstance(value, Decimal) else value
@@ -104,6 +115,35 @@ def item_of(session: Session, writes: list[Write]) -> Item:
         is_selected=True,
     )
     return Item(state, before, after, any(write.begins_deletion for write in writes[:-1]))
+
+
+def find_dependents(session: Session, items: list[Item]) -> None:
+    """Note what the garbage collector would delete with the objects that an undo may delete."""
+    doomed = {
+        Identity(s.origin, s.group, s.kind, s.namespace or "", s.name): item
+        for item, s in ((item, item.state) for item in items)
+        if item.after and (item.is_recreated or not item.before) and not s.record
+    }
+    if not doomed:
+        return
+    origin = items[0].state.origin
+    parts = {"table": "store.objects", "origin": "AND origin = %(origin)s"}
+    query = OWNERSHIP.format_map(
+        {"table": "store.resources", "origin": ""} if origin == "sql" else parts
+    )
+    namespaces = sorted({each.namespace for each in doomed})
+    uids, children = {}, defaultdict(list)
+    for row in session.named_rows(query, {"origin": origin, "namespaces": namespaces}):
+        *names, uid, owners = row.values()
+        identity = Identity(origin, *names)
+        uids[identity] = uid
+        for owner in owners or ():
+            children[str(owner)].append(identity)
+    for identity, item in doomed.items():
+        family = [identity]
+        for member in family:
+            family += (c for c in children[uids.get(member) or ""] if c not in family)
+        item.dependents = family[1:]
 
 
 def items_of(session: Session, change: Change) -> list[Item]:

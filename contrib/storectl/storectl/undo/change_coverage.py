@@ -61,8 +61,13 @@ def lacks_of_namespace(
     yield from filter(None, (Visibility(session, scope).caveat() for scope in scopes))
 
 
-def is_lossy(gap: Gap) -> bool:
-    """A kind is relisted whenever its definition changes, but only for a moment."""
+def is_lossy(gap: Gap, change: Change) -> bool:
+    """Late writes have lost the times and the order from which changes are inferred.
+
+    A kind is relisted whenever its definition changes, but only for a moment.
+    """
+    if gap.reason == "delay":
+        return len(change.facts) > 1 or bool(change.facts[0].release or change.facts[0].record)
     is_brief = gap.reason == "relist" and gap.since and gap.until and gap.until - gap.since < DELAY
     return not (is_brief or gap.reason in completeness.LOSSLESS_GAPS)
 
@@ -75,8 +80,10 @@ def lacks(
     if cluster:
         reasons += lacks_of_releases(session, cluster, change, items)
     types = {item.state.type for item in items}
-    own = [gap for gap in found.gaps if is_lossy(gap) and any(gap.concerns(*t) for t in types)]
-    reasons += (f"the change may be several, or misdated, because {gap}" for gap in own)
+    own = [
+        gap for gap in found.gaps if is_lossy(gap, change) and any(gap.concerns(*t) for t in types)
+    ]
+    reasons += (f"this may be several changes, or a part of one: {gap}" for gap in own[:1])
     completeness.warn_of_gaps([gap for gap in found.gaps if gap not in own])
     if change.is_unfinished:
         warn("Helm has not finished this operation; make sure that it no longer runs")

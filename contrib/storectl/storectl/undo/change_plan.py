@@ -4,6 +4,7 @@ Deleted objects are restored by the rules of undelete.  Nothing is written here.
 """
 
 from dataclasses import dataclass, field
+from functools import partial
 
 from storectl.history import diff
 from storectl.kube import helm
@@ -26,6 +27,7 @@ KEPT = "skip: later change kept"
 HOOK = "skip: Helm hook"
 HOLDS_DATA = "skip: may hold data"
 OLD_RECORD = "skip: old Helm revision without its values"
+CONTAINERS = {NAMESPACE, DEFINITION, rules.CLAIM, ("", "PersistentVolume")}
 NOT_MIRRORED = f"{CANNOT}its values were not mirrored"
 
 
@@ -36,6 +38,7 @@ class Step:
     wanted: Object | None = None  # of an object that is reverted
     conflicts: list[str] = field(default_factory=list)
     is_autoscaled: bool = False
+    keeps_claims: bool = False  # and therefore its replicas
     is_unused: bool = False  # a definition without objects of its kind
 
     @property
@@ -43,15 +46,18 @@ class Step:
         return self.item.state
 
     def lines(self) -> list[str]:
+        if self.item.dependents and self.state.action in (DELETE, REPLACE, HOLDS_DATA):
+            return [f"- and with it: {each.kind}/{each.name}" for each in self.item.dependents]
         if not (self.live and self.wanted) or self.state.record:
             return []
         return list(diff.lines(*(manifests.fresh(each) for each in (self.live, self.wanted))))
 
 
-def holds_data(state: State, live: Object) -> bool:
+def holds_data(item: Item, live: Object) -> bool:
     """Deleting these destroys what no history has, or objects that are not in the plan."""
     retention = dig(live, "spec", "persistentVolumeClaimRetentionPolicy", "whenDeleted")
-    is_container = state.type in (NAMESPACE, DEFINITION, rules.CLAIM, ("", "PersistentVolume"))
+    types = [item.state.type, *(each[1:3] for each in item.dependents)]
+    is_container = not CONTAINERS.isdisjoint(types)
     return is_container or retention == "Delete" or helm.is_kept(live)
 
 
@@ -65,11 +71,16 @@ def reveal(item: Item, live: Object) -> None:
         for side in filter(None, (before, after)):
             side["data"] = helm.data_with_status(live, helm.status_of(side)) or side["data"]
     elif dig(after, "metadata", "resourceVersion") == dig(live, "metadata", "resourceVersion"):
-        if before and isinstance(before.get("data"), dict):
-            for name in before["data"].keys() & (after.get("data") or {}).keys():
-                if before["data"][name] == after["data"][name]:
-                    before["data"][name] = live["data"][name]
-        item.after = live
+        if before is None:
+            item.after = live
+        elif isinstance(after.get("data"), dict):
+            added = after["data"].keys() - (before.get("data") or {}).keys()
+            after["data"] |= {name: dig(live, "data", name) for name in added}
+
+
+def later_fields(after: Object, live: Object) -> list[str]:
+    differences = diff.compare(manifests.content(after), manifests.content(live))
+    return [difference.path for difference in differences] or ["its content"]
 
 
 def is_made_of(live: Object, state: Object) -> bool:
@@ -105,13 +116,26 @@ class ChangePlan:
             state = step.state
             is_run = state.type in (rules.JOB, ("", "Pod")) and helm.is_hook(state.object)
             is_old = helm.status_of(state.object) == helm.SUPERSEDED and not step.item.after
-            if not self.filters.pass_(state):
+            if not self.is_wanted(step):
                 state.action = rules.FILTERED
             elif is_run and not state.is_named:
                 state.action = HOOK
             elif state.record and is_old and is_redacted(state.object):
                 state.action = OLD_RECORD
         return self.with_action(RESTORE)
+
+    def is_wanted(self, step: Step) -> bool:
+        """A filter by type spares Helm's records, and --kind the containers of restored objects."""
+        state = step.state
+        patterns = [pattern for pattern in self.filters.excluded if pattern.matches(state)]
+        if state.record:
+            return not any(pattern.target.name for pattern in patterns)
+        is_needed = state.type in (NAMESPACE, DEFINITION) and any(
+            other.namespace == state.name or state.name.endswith(f".{other.group}")
+            for other in self.states
+            if self.filters.pass_(other)
+        )
+        return self.filters.pass_(state) or (is_needed and not (step.item.after or patterns))
 
     def in_conflict(self, step: Step, conflicts: list[str], action: str) -> str:
         step.conflicts = conflicts
@@ -123,24 +147,31 @@ class ChangePlan:
         state = step.state
         if is_terminating(live):
             return DONE
-        if holds_data(state, live) and not (state.is_named or step.is_unused):
+        is_unused = step.is_unused and not step.item.dependents
+        if holds_data(step.item, live) and not (state.is_named or is_unused):
             return HOLDS_DATA
         if state.record:
-            return self.in_conflict(step, [] if is_made_of(live, after) else ["replaced"], DELETE)
+            return self.in_conflict(
+                step, [] if is_made_of(live, after) else ["it was replaced"], DELETE
+            )
         as_live = after | {"metadata": after["metadata"] | {"uid": dig(live, "metadata", "uid")}}
-        return self.in_conflict(step, ["changed"] * has_changed(as_live, live), DELETE)
+        return self.in_conflict(
+            step, later_fields(after, live) * has_changed(as_live, live), DELETE
+        )
 
     def of_edit(self, step: Step, before: Object, after: Object, live: Object) -> str:
         if is_terminating(live):
             return f"{CANNOT}it is terminating"
         if before.get("apiVersion") != after.get("apiVersion"):
             return f"{CANNOT}its API version has changed"
-        if is_redacted(after) and not manifests.is_equal(*map(values_of, (before, after))):
+        sets_replicas = dig(before, *inversion.REPLICAS) != dig(after, *inversion.REPLICAS)
+        if sets_replicas and inversion.drops_claims(before, live) and not step.state.is_named:
+            inversion.keep_replicas(before, live)
+            step.keeps_claims = True
+        invert = partial(inversion.invert, before, after, live, is_autoscaled=step.is_autoscaled)
+        if is_redacted(invert(overwrites=True)[0]) and not is_redacted(live):
             return NOT_MIRRORED
-        choices = {"overwrites": self.choice == "overwrite", "is_autoscaled": step.is_autoscaled}
-        step.wanted, step.conflicts = inversion.invert(before, after, live, **choices)
-        if is_redacted(step.wanted) and not is_redacted(live):
-            return NOT_MIRRORED
+        step.wanted, step.conflicts = invert(overwrites=self.choice == "overwrite")
         if step.conflicts and not self.choice:
             return CONFLICT
         if not manifests.is_equal(*map(manifests.fresh, (step.wanted, live))):
@@ -164,7 +195,9 @@ class ChangePlan:
         elif state.is_unreadable:
             state.action = str(limitation(state))
         elif live is None:
-            state.action = self.in_conflict(step, ["deleted"] * (not item.is_recreated), RESTORE)
+            state.action = self.in_conflict(
+                step, ["it was deleted"] * (not item.is_recreated), RESTORE
+            )
         else:
             state.action = self.of_edit(step, before, after, live)
 
@@ -177,9 +210,4 @@ class ChangePlan:
             self.decide(step, live)
         else:
             step.state.action = KEPT if self.choice == "keep" else CONFLICT
-        step.conflicts = ["created again"]
-
-
-def values_of(secret: Object) -> object:
-    """Return what may be redacted."""
-    return {name: field for name, field in secret.items() if name not in ("metadata", "status")}
+        step.conflicts = ["it was created again"]

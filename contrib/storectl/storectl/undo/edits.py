@@ -61,7 +61,7 @@ class ApiObject:
             choices = {"overwrites": self.overwrites, "is_autoscaled": is_autoscaled}
             return inversion.invert(before, self.after, live, **choices)[0]
         manifest = manifests.reverted(before, live)
-        if is_autoscaled:
+        if is_autoscaled or inversion.drops_claims(before, live):
             inversion.keep_replicas(manifest, live)
         return manifest
 
@@ -161,6 +161,10 @@ def warn_of_autoscaler(cluster: Cluster, name: object, past: Object, live: Objec
     replicas = dig(live, *inversion.REPLICAS)
     if dig(past, *inversion.REPLICAS) != replicas and (autoscaler := cluster.autoscaler_of(live)):
         warn(f"{name} keeps its {replicas} replicas, which an autoscaler sets ({autoscaler})")
+
+
+def warn_of_claims(name: object, advice: str) -> None:
+    warn(f"{name} keeps its replicas, because fewer would delete their claims; {advice}")
 
 
 def warn_of_owner(name: object, live: Object) -> None:

@@ -1,5 +1,6 @@
 """Takes one change out of an object, and leaves what was changed later."""
 
+import json
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
@@ -8,6 +9,7 @@ from typing import Any
 from storectl.history import diff
 from storectl.history.diff import ABSENT
 from storectl.kube.objects import Object, dig
+from storectl.secrecy import LAST_APPLIED
 from storectl.undo import manifests
 from storectl.undo.manifests import assign, is_equal
 
@@ -27,6 +29,8 @@ class Merge:
             return live
         if is_equal(after, live):
             return before
+        if path.endswith(f'["{LAST_APPLIED}"]'):
+            return self.of_applied(before, after, live)
         start = len(self.conflicts)
         if isinstance(live, dict | list) and all(
             side is ABSENT or isinstance(side, type(live)) for side in (before, after)
@@ -40,6 +44,15 @@ class Merge:
                 return result if result or before is not ABSENT else ABSENT
         self.conflicts[start:] = [path]
         return before if self.overwrites else live
+
+    def of_applied(self, before: Any, after: Any, live: Any) -> Any:
+        """kubectl removes what it finds in this copy.  Its conflicts are those of the object."""
+        try:
+            old, new, now = (dict(json.loads(side)) for side in (before, after, live))
+            merged = Merge(self.overwrites, []).of_maps(old, new, now, "")
+        except (RecursionError, TypeError, ValueError):
+            return live
+        return json.dumps(merged, separators=(",", ":"), sort_keys=True, ensure_ascii=False) + "\n"
 
     def of_maps(self, before: Any, after: Any, live: Any, path: str) -> Any:
         return self.of_keys(before, after, live, partial(diff.member, path))
@@ -88,6 +101,14 @@ def editable(state: Object, live: Object) -> Object:
 
 def keep_replicas(wanted: Object, live: Object) -> None:
     assign(wanted, REPLICAS, dig(live, *REPLICAS))
+
+
+def drops_claims(past: Object, live: Object) -> bool:
+    """Tell whether a StatefulSet would delete claims if it had its past replicas."""
+    was, now = dig(past, *REPLICAS), dig(live, *REPLICAS)
+    policies = (dig(s, "spec", "persistentVolumeClaimRetentionPolicy") for s in (past, live))
+    is_smaller = isinstance(was, int) and isinstance(now, int) and was < now
+    return is_smaller and any(dig(policy, "whenScaled") == "Delete" for policy in policies)
 
 
 def invert(
