@@ -218,6 +218,12 @@ class Credentials(unittest.TestCase):
             for file in "other/ca.crt", os.devnull:
                 self.assertRaises(CommandError, get, {"certificate-authority": file})
 
+    def test_only_the_given_ca_is_trusted(self):
+        client = self.client(self.config({"token": TOKEN}))
+        client.get("/apis")
+        context = client.endpoint.pool.connection_pool_kw["ssl_context"]
+        self.assertEqual(len(context.get_ca_certs()), 1)
+
     def test_client_certificate(self):
         self.serve_tls(ssl.CERT_REQUIRED)
         files = {"client-certificate": "own/a/client.crt", "client-key": "own/a/client.key"}
@@ -360,7 +366,7 @@ class Options(unittest.TestCase):
             (["*", "events"], ["*.batch"], "namespaces pods events"),
             (["leases"], ["namespaces"], "leases.coordination.k8s.io"),
         ):
-            options = Namespace(kinds=kinds, skip_kinds=skipped)
+            options = Namespace(kinds=kinds, skip_kinds=skipped, namespaces=[], wide_kinds=[])
             self.assertEqual([str(r) for r in resources if is_wanted(r, options)], expected.split())
 
     def test_origin(self):

@@ -12,8 +12,9 @@ Recorded - run Python tests on real API servers, with a home directory for "stor
 
 =head1 DESCRIPTION
 
-The API servers keep their data in a store of one member, which C<$STORE_DSN> names.  The tests get
-the given one's kubeconfig in C<$KUBECONFIG>, and no variable of libpq.
+The API servers keep their data in one store, whose number of members the first call can give.
+The tests get its first member in C<$STORE_DSN>, the given cluster in C<$KUBECONFIG>, and no
+variable of libpq.
 
 =cut
 
@@ -38,9 +39,9 @@ END
 
 sub start_cluster
 {
-	my ($prefix) = @_;
+	my ($prefix, $members) = @_;
 
-	$store //= EtcdCluster->new(nodes => 1, conf => 'fsync = off');
+	$store //= EtcdCluster->new(nodes => $members // 1, conf => 'fsync = off');
 	my $kubernetes = Kubernetes->new($store, prefix => $prefix);
 	$kubernetes->start_controllers('--pvclaimbinder-sync-period=1s',
 		'--horizontal-pod-autoscaler-sync-period=1s',

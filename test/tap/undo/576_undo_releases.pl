@@ -6,7 +6,7 @@ use warnings;
 use Recorded;
 use Test::More;
 
-Recorded::run(Recorded::start_cluster('/registry'), 'test_undo_change.py',
+Recorded::run(Recorded::start_cluster('/registry', 3), 'test_undo_change.py',
 	qw(Releases WithoutValues));
 
 done_testing();

@@ -84,6 +84,7 @@ def open_pool(
     tls.check_hostname = False
     options: dict[str, Any] = {
         "ssl_context": tls,
+        "ca_certs": None,  # Debian's urllib3 would add the CAs of the system, at each connection
         "cert_reqs": ssl.CERT_REQUIRED if is_verified else ssl.CERT_NONE,
         "maxsize": CONNECTIONS,
         "socket_options": SOCKET_OPTIONS,
