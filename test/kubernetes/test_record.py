@@ -87,6 +87,7 @@ class Recording(unittest.TestCase):
         changes = json.loads(storectl("history", "--json").stdout)["changes"]
         late = next(each["change"] for each in changes if each["action"] == "deleted")
         self.assertIn("may be several changes", storectl("undo", late, "-y", status=1).output)
+        storectl("undo", late, "-y", "--wait=0", "--partial", status=4)
 
         os.kill(recording.process(), signal.SIGKILL)
         until(lambda: self.status() == "stopped")
@@ -97,9 +98,16 @@ class Recording(unittest.TestCase):
 
         storectl("record", "--remove", status=5)
         self.assertEqual(self.status(), "recording")
+        storectl("record", "--origin=/second", other, "--secrets=none")
+        storectl("record", "--remove", "--yes", status=2)
+        storectl("record", "--remove", "--yes", "--origin=/test")
+        self.assertEqual(self.sql("SELECT origin FROM store.retention"), "/second\n")
+        dsn = f"--dsn={local_store.start(settings.home())}"
+        self.assertRegex(storectl("history", dsn, "-A", "--since=1m").stdout, "of a removed mirror")
+        self.assertIn("added", storectl("history", "--all").stdout)
         storectl("record", "--remove", "--yes")
         self.assertEqual((settings.recordings(), recording.process()), ([], None))
-        self.assertEqual(self.sql("TABLE store.objects") + self.sql("TABLE store.retention"), "")
+        self.assertEqual(list(settings.home().rglob("PG_VERSION")), [])
 
     def test_a_user_of_one_namespace(self):
         self.kubeconfig("nobody", namespace=self.name)

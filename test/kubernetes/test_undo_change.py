@@ -145,14 +145,21 @@ class Fields(ChangeCase):
         self.assertIsNone(self.get("pvc/d"))
 
     def test_the_owner_of_a_claim_stays(self):
-        change = self.made(lambda: self.apply(configmap("owner")))
+        def owned(value, owner):
+            reference = {"apiVersion": "v1", "kind": "ConfigMap", "name": owner}
+            reference["uid"] = self.get(f"cm/{owner}")["metadata"]["uid"]
+            return value | {"metadata": value["metadata"] | {"ownerReferences": [reference]}}
+
+        change = self.made(lambda: self.apply(configmap("a"), configmap("b")))
         self.catch_up()
-        owner = {"apiVersion": "v1", "kind": "ConfigMap", "name": "owner"}
-        owner["uid"] = self.get("cm/owner")["metadata"]["uid"]
-        self.apply(CLAIM | {"metadata": {"name": "d", "ownerReferences": [owner]}})
+        self.apply(owned(configmap("between"), "a"))
+        self.apply(owned(CLAIM, "between"))
         self.catch_up()
-        self.assertIn("and with it: PersistentVolumeClaim/d", self.undo(change))
-        self.assertTrue(self.get("cm/owner"))
+        storectl("record", "--stop")
+        self.addCleanup(storectl, "record")
+        self.apply(owned(CLAIM | {"metadata": {"name": "unseen"}}, "b"))
+        self.assertRegex(self.undo(change), "(?s)with it: PersistentVolumeClaim/d.*Claim/unseen")
+        self.assertTrue(self.get("cm/a") and self.get("cm/b"))
 
     def test_a_later_client_side_apply_is_no_conflict(self):
         def apply(**data):
@@ -317,7 +324,7 @@ class WithoutValues(ChangeCase):
 
     def test_upgrade_and_uninstall(self):
         self.release(1)
-        self.undo(self.made(lambda: self.release(2)))
+        self.assertIn("deletion is final", self.undo(self.made(lambda: self.release(2))))
         self.assertEqual(self.revisions(), [(1, "deployed")])
         self.release(3)
         change = self.made(lambda: self.helm("uninstall", self.name))

@@ -103,6 +103,12 @@ class Grouping(unittest.TestCase):
         )
         self.assertEqual(ids(edit(0, a, "kube-controller-manager")), "-")
 
+    def test_taints(self):
+        def removal(key):
+            return 0, state("Node//n", spec={"taints": [{"key": key}]}), state("Node//n", spec={})
+
+        self.assertEqual(ids(removal("node.kubernetes.io/not-ready"), removal("gpu")), "-2")
+
     def test_applications_are_apart(self):
         def synced(name):
             tracking = {"annotations": {"argocd.argoproj.io/tracking-id": f"{name[0]}:x"}}
@@ -330,19 +336,33 @@ class Plans(unittest.TestCase):
         ):
             self.assertEqual(action(None, value, value, "overwrite"), change_plan.HOLDS_DATA)
 
-    def test_no_claim_is_scaled_away(self):
-        def replicas(policy):
-            spec = {"persistentVolumeClaimRetentionPolicy": {"whenScaled": policy}}
+    def test_no_field_is_reverted_that_would_delete_volumes(self):
+        def keeps(kind, common, old, new, **more):
             sides = [
-                state("StatefulSet/s", spec=spec | {"replicas": n, "image": n}) for n in (1, 3)
+                state(f"{kind}/a", spec=common | s, **more)
+                for s in (old | {"x": 1}, new | {"x": 2})
             ]
-            wanted = decided(*sides, sides[1]).steps[0].wanted["spec"]
             cluster = Mock(autoscaler_of=lambda _: None)
             cluster.resource.return_value.version = "v1"
-            reverted = edits.ApiObject(cluster, sides[0]).wanted(*sides)["spec"]
-            return [(each["replicas"], each["image"]) for each in (wanted, reverted)]
+            plan = decided(*sides, sides[1])
+            undone, reverted = (
+                plan.steps[0].wanted,
+                edits.ApiObject(cluster, sides[0]).wanted(*sides),
+            )
+            self.assertEqual(undone["spec"], reverted["spec"])
+            with patch.object(command, "warn"):
+                is_kept = bool(command.check(plan, Namespace(partial=False)))
+            self.assertEqual(undone["spec"], common | (new if is_kept else old) | {"x": 1})
+            return is_kept
 
-        self.assertEqual((replicas("Retain"), replicas("Delete")), ([(1, 1)] * 2, [(3, 1)] * 2))
+        for policy in "Retain", "Delete":
+            common = {"replicas": 3, "persistentVolumeClaimRetentionPolicy": {"whenScaled": policy}}
+            self.assertFalse(keeps("StatefulSet", common, {"replicas": 4}, {}))
+            for old, new in ({"replicas": 1}, {"replicas": 3}), ({}, {"ordinals": {"start": 1}}):
+                self.assertEqual(keeps("StatefulSet", common, old, new), policy == "Delete")
+        old, new = ({"persistentVolumeReclaimPolicy": policy} for policy in ("Delete", "Retain"))
+        self.assertTrue(keeps("PersistentVolume", {}, old, new, status={"phase": "Released"}))
+        self.assertFalse(keeps("PersistentVolume", {}, old, new, status={"phase": "Bound"}))
 
     def test_a_secret_without_values_is_trusted_only_at_its_version(self):
         def secret(value, version, **more):

@@ -283,10 +283,12 @@ sub faults
 	my @faults;
 
 	$row{outcome} = $outcome;
-	$row{$_} =~ s{\$([a-z]\w+)}{$value{$1} // croak "unknown variable \"$1\""}ge
-	  for grep { $row{$_} } qw(run before effect until outcome);
+	for my $part (grep { $row{$_} } qw(before run effect until outcome))
+	{
+		$row{$part} =~ s{\$([a-z]\w+)}{$value{$1} // croak "unknown variable \"$1\""}ge;
+		$value{before} = as_owner($row{before}) if $part eq 'before';
+	}
 
-	as_owner($row{before}) if $row{before};
 	my $result = attempt($role->{name}, %row);
 	my %is_known = map { $_ => 1 } expand($role->{sees}), objects_in($row{run});
 	my $text = "$result->{messages}$result->{output}";

@@ -62,7 +62,7 @@ def configure(parser: ArgumentParser) -> None:
     one_of("--foreground", action="store_true", help="keep running, as under a service manager")
     one_of("--status", action="store_true", help="list the recordings")
     one_of("--stop", action="store_true", help="stop all recordings, or the one that is named")
-    one_of("--remove", action="store_true", help="delete the named recording, with its history")
+    one_of("--remove", action="store_true", help="delete one recording, with its history")
     arguments.define(parser, run, confirms=True)
 
 
@@ -260,7 +260,11 @@ def remove(options: Namespace) -> Exit:
     confirm(options, f"This deletes the recording {recording.origin} with its history.")
     recording.use_store(options)
     recorder.remove(recording, connect(options))
-    stop_idle_store()
+    if not recording.is_local or any(each.is_local for each in settings.recordings()):
+        warn("the store has other uses, and keeps the last hour of this history, with any Secrets")
+        stop_idle_store()
+    else:
+        local_store.erase(settings.home())
     report(options, {"removed": recording.origin}, f"Removed {recording.origin}.")
     return Exit.OK
 

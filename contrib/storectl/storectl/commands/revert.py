@@ -220,8 +220,8 @@ def explain(cluster: Cluster | None, target: Target, past: Object, live: Object)
         warn(f"the objects in the namespace are not reverted; {hint}")
     if cluster:
         edits.warn_of_autoscaler(cluster, target, past, live)
-    if cluster and inversion.drops_claims(past, live):
-        edits.warn_of_claims(target, 'to do so anyway, use "kubectl scale"')
+    if cluster and (paths := inversion.protecting_fields(past, live)):
+        warn(edits.describe_protection(target, paths))
     writers = managed_fields.writers(past, live)
     if (release := helm.release_of(live)) and any(map(helm.is_manager, writers)):
         warn(f"{release} was upgraded since, and its record is not reverted; {hint}")

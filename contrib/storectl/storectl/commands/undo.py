@@ -22,20 +22,29 @@ from storectl.history.coverage import timestamp
 from storectl.history.subject import HistoryCatalog
 from storectl.kube import credentials
 from storectl.kube.managed_fields import OWN_MANAGER
-from storectl.kube.redaction import is_redacted
 from storectl.output import Table, confirm, printable, progress, report, warn
 from storectl.recording import settings
 from storectl.undo import change as changes
-from storectl.undo import change_coverage, completeness, rules, sql_change
+from storectl.undo import change_coverage, completeness, edits, rules, sql_change
 from storectl.undo import options as shared
 from storectl.undo.api_change import ApiChange
 from storectl.undo.api_plan import CANNOT
-from storectl.undo.change_plan import CONFLICT, DELETE, HOLDS_DATA, KEPT, WRITES, ChangePlan
+from storectl.undo.change_plan import (
+    CONFLICT,
+    DELETE,
+    HOLDS_DATA,
+    KEPT,
+    NOT_MIRRORED,
+    WRITES,
+    ChangePlan,
+)
 from storectl.undo.cluster import Cluster
 from storectl.undo.selection import Selection
 from storectl.undo.states import amount, listing
 
 COLUMNS = ("kind", "namespace", "name", "action")
+VALUES_HINT = "Values are stored only with --secrets of record, or --secret-values of mirror."
+DOUBT = "a part of the change may be missing from the plan, and then differs from any Helm record"
 READINGS = 5  # of a change that keeps growing
 MAX_LINES = 40  # of one object's differences
 
@@ -46,6 +55,7 @@ class Prepared(NamedTuple):
     change: Change
     found: Selection
     plan: ChangePlan
+    is_whole: bool
 
 
 def configure(parser: ArgumentParser) -> None:
@@ -119,7 +129,8 @@ def prepare(session: Session, options: Namespace) -> Prepared:
     if lacks:
         hint = "Nothing was written. Use --partial to undo what is known."
         completeness.require("\n".join(lacks), hint, partial=options.partial)
-    return Prepared(session, cluster, change, found, ChangePlan(items, filters, options.conflicts))
+    plan = ChangePlan(items, filters, options.conflicts)
+    return Prepared(session, cluster, change, found, plan, is_whole=not lacks)
 
 
 def title(change: Change) -> str:
@@ -155,10 +166,10 @@ def show(options: Namespace, change: Change, plan: ChangePlan) -> None:
 
 def explain(plan: ChangePlan, found: Selection) -> None:
     rules.explain(found, plan.states)
-    if steps := plan.with_action(HOLDS_DATA):
+    if steps := [step for step in plan.with_action(HOLDS_DATA) if not step.protected]:
         names = listing(step.state for step in steps)
         warn(f"keeping what may hold data: {names}; to delete one, add --include TYPE/NAME")
-    lost = [s.state for s in plan.with_action(DELETE) if is_redacted(s.state.object)]
+    lost = [s.state for s in plan.with_action(DELETE) if s.is_final]
     if lost:
         warn(f"the values of {listing(lost)} are not in the history, so their deletion is final")
     is_partial = plan.with_action(rules.FILTERED, KEPT)
@@ -176,15 +187,20 @@ def check(plan: ChangePlan, options: Namespace) -> list[str]:
     states = [step.state for step in plan.with_action(CANNOT, rules.UNCERTAIN)]
     problems = [f"cannot undo {s}: {s.action.partition(': ')[2]}" for s in states]
     if not options.partial:
-        hint = "Nothing was written. Use --exclude or --partial to undo the rest."
-        shared.conclude(problems, [hint], Exit.FAILED)
+        hints = ["Nothing was written. Use --exclude or --partial to undo the rest."]
+        shared.conclude(
+            problems, hints + [VALUES_HINT] * bool(plan.with_action(NOT_MIRRORED)), Exit.FAILED
+        )
+    for step in (step for step in plan.steps if step.protected):
+        problems.append(edits.describe_protection(step.state, step.protected))
+        warn(f"{problems[-1]}; to accept that, add --include TYPE/NAME")
     return problems
 
 
 def run(options: Namespace) -> Exit:
     changes.parse_id(options.id)
     settings.choose_store(options)
-    session, cluster, change, found, plan = integrity.on_any_member(
+    session, cluster, change, found, plan, is_whole = integrity.on_any_member(
         options, partial(prepare, options=options)
     )
     steps = plan.select(found)
@@ -198,7 +214,7 @@ def run(options: Namespace) -> Exit:
         sql_change.make_plan(session, plan, steps)
     explain(plan, found)
     show(options, change, plan)
-    problems = check(plan, options)
+    problems = check(plan, options) + [DOUBT] * (not is_whole)
     if writer:
         writer.check_prerequisites(partial=options.partial, has_hidden=False)
     count = len(plan.with_action(*WRITES))

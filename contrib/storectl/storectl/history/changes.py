@@ -22,7 +22,7 @@ from datetime import datetime, timedelta
 from storectl.history import diff, noise
 from storectl.history.writes import Identity, Position, Write
 from storectl.kube import gitops, helm, managed_fields
-from storectl.kube.objects import dig, entries, text_at
+from storectl.kube.objects import Object, dig, entries, text_at
 from storectl.manifest.kinds import DEFINITION
 
 PAUSE = timedelta(seconds=2)
@@ -58,6 +58,17 @@ class Fact:
     needs: list[object]
 
 
+def without_conditions(node: Object) -> Object:
+    """The control plane shows a Node's conditions as taints, and removes them without a trace."""
+    taints = entries(node, "spec", "taints")
+    own = [each for each in taints if not text_at(each, "key").startswith("node.kubernetes.io/")]
+    return (
+        node | {"spec": node["spec"] | {"taints": own}}
+        if isinstance(node.get("spec"), dict)
+        else node
+    )
+
+
 def is_routine(write: Write, managers: list[str]) -> bool:
     if write.is_status or write.was_terminating or noise.is_rewritten(write):
         return True
@@ -70,6 +81,8 @@ def is_routine(write: Write, managers: list[str]) -> bool:
     if write.begins_deletion or not (write.before and write.after) or "unreadable" in write.after:
         return False
     old, new = (diff.comparable(state | {"status": None}) for state in (write.before, write.after))
+    if write.identity.kind == "Node":
+        old, new = map(without_conditions, (old, new))
     is_routine = all(noise.is_routine(write, each) for each in diff.compare(old, new))
     return is_routine and not noise.is_by_hand(write)
 

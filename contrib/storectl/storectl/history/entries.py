@@ -41,6 +41,7 @@ class Noise(str, Enum):
     CONTROLLER = "controller"
     EVENTS = "events"
     COPY = "copy"
+    REMOVAL = "removal"
 
 
 @dataclass
@@ -159,6 +160,8 @@ class Collector:
     def classify(self, write: Write, changed: list[Difference], gap: Gap | None) -> Noise | None:
         if write.type == "ADDED" and gap and gap.reason == "initial copy":
             return Noise.COPY
+        if write.type == "DELETED" and gap and gap.reason == "removed":
+            return Noise.REMOVAL
         if unreadable(write) and write.type == "MODIFIED":
             return None
         outside_status = [each for each in changed if not is_status(each)]

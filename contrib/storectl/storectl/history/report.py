@@ -23,6 +23,7 @@ HIDDEN = {
     Noise.CONTROLLER: "routine write{s} of controllers",
     Noise.EVENTS: "write{s} of Events or Leases",
     Noise.COPY: "object{s} of a mirror's initial copy",
+    Noise.REMOVAL: "object{s} of a removed mirror",
 }
 OWNERS = """
     SELECT {origin} AS origin, api_group, kind, coalesce(o.namespace, '') AS namespace, name,

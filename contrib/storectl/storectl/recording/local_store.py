@@ -8,6 +8,7 @@ import fcntl
 import os
 import pwd
 import secrets
+import shutil
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
@@ -95,3 +96,14 @@ def stop(home: Path) -> None:
     with locked(home) as data:
         if is_running(home):
             open_server(data).control("stop")
+
+
+def erase(home: Path) -> None:
+    """A directory that is half deleted must not pass for a server."""
+    stop(home)
+    with locked(home) as data:
+        trash = data.with_suffix(".deleted")
+        if data.exists():
+            shutil.rmtree(trash, ignore_errors=True)
+            data.rename(trash)
+        shutil.rmtree(trash)

@@ -165,7 +165,10 @@ def restart(recording: Recording, target: ApiTarget, *, relist: bool) -> Status:
 
 
 def remove(recording: Recording, session: Session) -> None:
-    """Delete the copy, the retained history and the settings, in an order that can be repeated."""
+    """Delete the copy, the retained history and the settings, in an order that can be repeated.
+
+    A compaction would also discard the last hour, but of all origins.
+    """
     stop(recording)
     target = target_of(recording, session)
     if target.value:

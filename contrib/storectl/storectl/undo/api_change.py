@@ -4,6 +4,7 @@ from dataclasses import replace
 from functools import partial
 
 from storectl.errors import CommandError
+from storectl.history.writes import Identity
 from storectl.kube import helm
 from storectl.kube.client import ApiError
 from storectl.kube.objects import Object, dig, entries, label
@@ -25,7 +26,7 @@ from storectl.undo.change_plan import (
 from storectl.undo.cluster import Cluster, in_parallel, is_terminating
 from storectl.undo.creation import Creator
 from storectl.undo.execution import Stage, Task, stage_of_edit, stage_of_removal
-from storectl.undo.rules import FILTERED
+from storectl.undo.rules import CLAIM, FILTERED
 from storectl.undo.states import RESTORE, State
 
 METADATA = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1,application/json"
@@ -64,9 +65,21 @@ class ApiChange(Creator):
         is_whole = not dig(found, "metadata", "continue")
         return is_whole and own >= {dig(e, "metadata", "uid") for e in entries(found, "items")}
 
+    def add_claims(self, step: Step, live: Object) -> None:
+        """The history lacks the claims that an object has gained while its mirror was stopped."""
+        state, dependents = step.state, step.item.dependents
+        for claim in self.cluster.listed(*CLAIM, state.namespace):
+            owners = [owner.get("uid") for owner in entries(claim, "metadata", "ownerReferences")]
+            names = claim["metadata"]["namespace"], claim["metadata"]["name"]
+            identity = Identity(state.origin, *CLAIM, *names)
+            if live["metadata"]["uid"] in owners and identity not in dependents:
+                dependents.append(identity)
+
     def decide_step(self, step: Step) -> None:
         try:
             live = self.live(step.state)
+            if live and (step.item.is_recreated or not step.item.before):
+                self.add_claims(step, live)
             step.is_autoscaled = bool(live and self.cluster.autoscaler_of(live))
             step.is_unused = not step.item.before and self.is_unused(step.state)
             self.change.decide(step, live)
@@ -136,10 +149,8 @@ class ApiChange(Creator):
             if not (before and after and live) or step.state.action in (CONFLICT, KEPT):
                 continue
             counts = [dig(each, *inversion.REPLICAS) for each in (before, after, live)]
-            if counts[1] not in (counts[0], counts[2]) and not step.keeps_claims:
+            if counts[1] not in (counts[0], counts[2]):
                 edits.warn_of_autoscaler(self.cluster, step.state, before, live)
-            if step.keeps_claims:
-                edits.warn_of_claims(step.state, "to do so anyway, add --include TYPE/NAME")
             if manifests.owner_names(before) != manifests.owner_names(after):
                 warn(f"the ownerReferences of {step.state} have changed too, and are not reverted")
             edits.warn_of_owner(step.state, live)
@@ -172,7 +183,8 @@ class ApiChange(Creator):
             is_back = not edits.has_stayed(before, written, now)
             return f"{step.state} was changed or deleted again" if is_back else None
         if is_terminating(now):
-            return f"{step.state} is still terminating"
+            finalizers = ", ".join(dig(now, "metadata", "finalizers") or ["its controller"])
+            return f"{step.state} is still terminating, and waits for {finalizers}"
         return f"{step.state} was created again" if now else None
 
     def faults(self) -> list[str]:

@@ -38,7 +38,8 @@ class Step:
     wanted: Object | None = None  # of an object that is reverted
     conflicts: list[str] = field(default_factory=list)
     is_autoscaled: bool = False
-    keeps_claims: bool = False  # and therefore its replicas
+    protected: list[manifests.Path] = field(default_factory=list)  # fields that keep volumes
+    is_final: bool = False  # its values are not in the history
     is_unused: bool = False  # a definition without objects of its kind
 
     @property
@@ -164,11 +165,11 @@ class ChangePlan:
             return f"{CANNOT}it is terminating"
         if before.get("apiVersion") != after.get("apiVersion"):
             return f"{CANNOT}its API version has changed"
-        sets_replicas = dig(before, *inversion.REPLICAS) != dig(after, *inversion.REPLICAS)
-        if sets_replicas and inversion.drops_claims(before, live) and not step.state.is_named:
-            inversion.keep_replicas(before, live)
-            step.keeps_claims = True
         invert = partial(inversion.invert, before, after, live, is_autoscaled=step.is_autoscaled)
+        if not step.state.is_named:
+            step.protected = inversion.protecting_fields(invert(overwrites=True)[0], live)
+        for path in step.protected:
+            manifests.assign(after, path, dig(before, *path))  # as if the change had not set it
         if is_redacted(invert(overwrites=True)[0]) and not is_redacted(live):
             return NOT_MIRRORED
         step.wanted, step.conflicts = invert(overwrites=self.choice == "overwrite")
@@ -178,12 +179,12 @@ class ChangePlan:
             return REVERT
         if step.state.origin != "sql" and not ownership.is_restored(before, after, live):
             return HAND_BACK
-        return KEPT if step.conflicts else DONE
+        return KEPT if step.conflicts else HOLDS_DATA if step.protected else DONE
 
     def decide(self, step: Step, live: Object | None) -> None:
         """Set the action for an object that the change has created or modified."""
         item, state = step.item, step.state
-        step.live = live
+        step.live, step.is_final = live, is_redacted(state.object)
         if live:
             reveal(item, live)
         before, after = item.before, item.after

@@ -52,7 +52,7 @@ class Cluster:
         self.client = Client(options.kubeconfig, options.context)
         self.writer = Writer(self.client)
         self.landmark: tuple[tuple[str, str, str | None, str], str] | None = None  # and its uid
-        self.autoscalers: dict[str, list[Object]] = {}  # by namespace
+        self.lists: dict[tuple[str, str], list[Object]] = {}  # by kind and namespace
         self.forget()
 
     def forget(self) -> None:
@@ -81,22 +81,28 @@ class Cluster:
             return None
         return self.client.get(resource.path(namespace if resource.namespaced else None, name))
 
-    def autoscaler_of(self, live: Object) -> str | None:
-        """Name what sets an object's replicas.  No autoscaler acts on 0 replicas."""
-        if not dig(live, "spec", "replicas"):
-            return None
-        target = live.get("kind"), dig(live, "metadata", "name")
-        resource = self.resource("autoscaling", "v2", "HorizontalPodAutoscaler")
-        namespace = dig(live, "metadata", "namespace")
-        if resource and namespace and namespace not in self.autoscalers:
+    def listed(self, group: str, kind: str, namespace: str | None) -> list[Object]:
+        """Return a namespace's objects as they were at the first call, or none if forbidden."""
+        resource = self.resource(group, "", kind)
+        if not (resource and namespace):
+            return []
+        if (kind, namespace) not in self.lists:
             try:
                 found = self.client.get(resource.path(namespace))
             except ApiError as error:
                 if error.status != 403:
                     raise
                 found = None
-            self.autoscalers[namespace] = entries(found, "items")
-        for each in self.autoscalers.get(namespace, ()):
+            self.lists[kind, namespace] = entries(found, "items")
+        return self.lists[kind, namespace]
+
+    def autoscaler_of(self, live: Object) -> str | None:
+        """Name what sets an object's replicas.  No autoscaler acts on 0 replicas."""
+        if not dig(live, "spec", "replicas"):
+            return None
+        target = live.get("kind"), dig(live, "metadata", "name")
+        namespace = dig(live, "metadata", "namespace")
+        for each in self.listed("autoscaling", "HorizontalPodAutoscaler", namespace):
             if tuple(dig(each, "spec", "scaleTargetRef", n) for n in ("kind", "name")) == target:
                 return f"HorizontalPodAutoscaler/{dig(each, 'metadata', 'name')}"
         manager = managed_fields.scaler_of(live)

@@ -164,10 +164,14 @@ class Creator(ApiPlan):
         time.sleep(seconds)
         self.link_all(warns=True)  # again, for the owners that controllers have created meanwhile
         deadline = time.monotonic() + (READY_SECONDS if seconds else 0)
+        reported = ""
         while faults := self.faults():
             if time.monotonic() >= deadline or all(f.endswith(" again") for f in faults):
                 self.problems += faults
                 return
+            if faults[0] != reported:
+                reported = faults[0]
+                progress(f"waiting: {reported}")
             time.sleep(1)
 
     def execute(self, seconds: float) -> None:

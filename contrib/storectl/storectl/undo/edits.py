@@ -61,8 +61,10 @@ class ApiObject:
             choices = {"overwrites": self.overwrites, "is_autoscaled": is_autoscaled}
             return inversion.invert(before, self.after, live, **choices)[0]
         manifest = manifests.reverted(before, live)
-        if is_autoscaled or inversion.drops_claims(before, live):
+        if is_autoscaled:
             inversion.keep_replicas(manifest, live)
+        for path in inversion.protecting_fields(manifest, live):
+            manifests.assign(manifest, path, dig(live, *path))
         return manifest
 
     def edit(self, before: Object, live: Object, *, dry_run: bool) -> Object:
@@ -163,8 +165,9 @@ def warn_of_autoscaler(cluster: Cluster, name: object, past: Object, live: Objec
         warn(f"{name} keeps its {replicas} replicas, which an autoscaler sets ({autoscaler})")
 
 
-def warn_of_claims(name: object, advice: str) -> None:
-    warn(f"{name} keeps its replicas, because fewer would delete their claims; {advice}")
+def describe_protection(name: object, paths: list[manifests.Path]) -> str:
+    fields = " and ".join(".".join(path) for path in paths)
+    return f"{name} keeps its {fields}, because volumes would be deleted otherwise"
 
 
 def warn_of_owner(name: object, live: Object) -> None:

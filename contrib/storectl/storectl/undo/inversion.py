@@ -11,10 +11,12 @@ from storectl.history.diff import ABSENT
 from storectl.kube.objects import Object, dig
 from storectl.secrecy import LAST_APPLIED
 from storectl.undo import manifests
-from storectl.undo.manifests import assign, is_equal
+from storectl.undo.manifests import Path, assign, is_equal
 
 FINALIZERS = ("metadata", "finalizers")
 REPLICAS = ("spec", "replicas")
+ORDINALS = ("spec", "ordinals")
+RECLAIM_POLICY = ("spec", "persistentVolumeReclaimPolicy")
 
 
 @dataclass
@@ -103,12 +105,23 @@ def keep_replicas(wanted: Object, live: Object) -> None:
     assign(wanted, REPLICAS, dig(live, *REPLICAS))
 
 
-def drops_claims(past: Object, live: Object) -> bool:
-    """Tell whether a StatefulSet would delete claims if it had its past replicas."""
-    was, now = dig(past, *REPLICAS), dig(live, *REPLICAS)
-    policies = (dig(s, "spec", "persistentVolumeClaimRetentionPolicy") for s in (past, live))
-    is_smaller = isinstance(was, int) and isinstance(now, int) and was < now
-    return is_smaller and any(dig(policy, "whenScaled") == "Delete" for policy in policies)
+def ordinals(stateful_set: Object) -> range:
+    start, count = dig(stateful_set, *ORDINALS, "start"), dig(stateful_set, *REPLICAS)
+    start = start if isinstance(start, int) else 0
+    return range(start, start + (count if isinstance(count, int) else 1))
+
+
+def protecting_fields(wanted: Object, live: Object) -> list[Path]:
+    """Return the fields whose wanted values would make a controller delete volumes."""
+    paths: list[Path] = []
+    policies = (dig(s, "spec", "persistentVolumeClaimRetentionPolicy") for s in (wanted, live))
+    if any(dig(policy, "whenScaled") == "Delete" for policy in policies):
+        then, now = ordinals(wanted), ordinals(live)
+        if now and not (now[0] in then and now[-1] in then):
+            paths += REPLICAS, ORDINALS
+    if dig(wanted, *RECLAIM_POLICY) != "Retain" and dig(live, "status", "phase") != "Bound":
+        paths.append(RECLAIM_POLICY)
+    return [path for path in paths if dig(wanted, *path) != dig(live, *path)]
 
 
 def invert(
