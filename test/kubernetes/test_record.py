@@ -203,7 +203,8 @@ class Recording(unittest.TestCase):
             self.assertRaisesRegex(CommandError, "root", local_store.start, settings.home())
         settings.Recording("/a", "config", "a", "none").save()
         path = settings.recordings()[0].file("json")
-        for content in "", "[]", '{"origin": 1}', path.read_text().replace('"a"', "null"):
+        edits = [path.read_text().replace(*pair) for pair in (('"a"', "null"), ("none", "None"))]
+        for content in "", "[]", '{"origin": 1}', *edits:
             path.write_text(content)
             self.assertIn("not a valid recording", storectl("history", status=1).output)
         path.unlink()

@@ -74,7 +74,8 @@ def load(path: Path) -> Recording:
     try:
         recording = Recording(**json.loads(path.read_bytes()))
         *texts, namespaces, kinds = vars(recording).values()
-        if all(isinstance(text, str) for text in texts + namespaces + kinds):
+        is_typed = all(isinstance(text, str) for text in texts + namespaces + kinds)
+        if is_typed and recording.secrets in ("none", "helm", "all"):
             return recording
     except (RecursionError, TypeError, ValueError):
         pass
