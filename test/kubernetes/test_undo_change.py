@@ -253,8 +253,10 @@ class Fields(ChangeCase):
         self.assertEqual(revert(), (1, "good", False))
         self.kubectl("autoscale", "deploy/web", "--min=4", "--max=9")
         until(lambda: self.get("deploy/web")["spec"]["replicas"] == 4)
+        # Without metrics, the autoscaler would restore only its minimum.
+        self.kubectl("scale", "deploy/web", "--replicas=7")
         self.apply(deployment("bad"))
-        self.assertEqual(revert(), (4, "good", True))
+        self.assertEqual(revert(), (7, "good", True))
         self.apply(deployment("next"))
 
 
