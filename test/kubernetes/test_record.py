@@ -69,7 +69,8 @@ class Recording(unittest.TestCase):
         process = recording.process()
         storectl("record", "--context=test")
         other = f"--kubeconfig={os.environ['OTHER_KUBECONFIG']}"
-        self.assertIn("another cluster", storectl("record", other, status=1).output)
+        self.assertIn("another cluster", storectl("record", other, "--keep=1h", status=1).output)
+        self.assertEqual(self.sql("SELECT duration FROM store.retention"), "7 days\n")
         self.assertEqual(recording.process(), process)
         self.assertIn(
             "--relist", storectl("record", "--context=test", "--namespaces=a", status=1).output
@@ -197,6 +198,8 @@ class Recording(unittest.TestCase):
         self.create("first")
         self.await_history("first")
         self.assertFalse((settings.home() / "store").exists())
+        storectl("record", "--remove", "--yes")
+        self.assertEqual(settings.recordings(), [])
 
     def test_root_and_damaged_settings(self):
         with patch.object(os, "getuid", lambda: 0):

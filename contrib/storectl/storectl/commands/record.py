@@ -148,8 +148,6 @@ def start(
     target = recorder.target_of(recording, connect(options))
     status = recorder.status_of(recording, target)
     was_running = status.state != "stopped"
-    if not options.relist:
-        recorder.check_cluster(recording, target, client)
     if recording != saved or options.relist or status.state != "recording":
         recording.save()
         try:
@@ -178,6 +176,8 @@ def record(options: Namespace) -> Exit:
         recording.wide_kinds, recording.namespaces = scope
     recording.use_store(options)
     with closing((session := connect(options)).connection):
+        if not options.relist:
+            recorder.check_cluster(recording, recorder.target_of(recording, session), client)
         kept = retain(session, recording.origin, options.keep)
     if saved and list(SECRETS).index(recording.secrets) < list(SECRETS).index(saved.secrets):
         warn("the values that were recorded before stay in the history until it expires")
@@ -258,13 +258,17 @@ def remove(options: Namespace) -> Exit:
     if others:
         raise CommandError("there are several recordings", "Use --origin.", Exit.USAGE)
     confirm(options, f"This deletes the recording {recording.origin} with its history.")
-    recording.use_store(options)
-    recorder.remove(recording, connect(options))
-    if not recording.is_local or any(each.is_local for each in settings.recordings()):
+    recorder.stop(recording)
+    if not recording.is_local or sum(each.is_local for each in settings.recordings()) > 1:
+        recording.use_store(options)
+        recorder.remove_copy(recording, connect(options))
         warn("the store has other uses, and keeps the last hour of this history, with any Secrets")
         stop_idle_store()
     else:
         local_store.erase(settings.home())
+    # Last, so that an interrupted removal can be repeated.
+    for suffix in "log", "lock", "json":
+        recording.file(suffix).unlink(missing_ok=True)
     report(options, {"removed": recording.origin}, f"Removed {recording.origin}.")
     return Exit.OK
 

@@ -106,4 +106,5 @@ def erase(home: Path) -> None:
         if data.exists():
             shutil.rmtree(trash, ignore_errors=True)
             data.rename(trash)
-        shutil.rmtree(trash)
+        if trash.exists():
+            shutil.rmtree(trash)

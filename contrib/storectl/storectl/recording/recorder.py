@@ -14,17 +14,19 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import NoReturn
 
+from psycopg2.errors import InsufficientPrivilege
+
 from storectl.database import Session
 from storectl.errors import CommandError, Exit
 from storectl.kube.client import Client
 from storectl.kube.discovery import Resource
 from storectl.mirror.api_follower import ApiFollower
 from storectl.mirror.api_gaps import ALL_KINDS
-from storectl.mirror.api_source import identify
+from storectl.mirror.api_source import OtherCluster, Source
 from storectl.mirror.api_target import ApiTarget
 from storectl.mirror.follower import DELAY_SECONDS
 from storectl.mirror.target import UNVERIFIED
-from storectl.output import progress
+from storectl.output import progress, warn
 from storectl.recording.settings import RULE, Recording
 
 COMPARE_SECONDS = 60
@@ -127,15 +129,14 @@ def target_of(recording: Recording, session: Session) -> ApiTarget:
 
 def check_cluster(recording: Recording, target: ApiTarget, client: Client) -> None:
     """The process checks this too, but only after it has replaced one that may be right."""
-    state, found = target.state, identify(client)
-    is_same = (
-        state.cluster_id == found if state.cluster_id and found else state.source == client.server
-    )
-    if target.value and not is_same:
+    try:
+        if target.value:
+            Source(client, target.state.cluster_id, target.state.source).confirm()
+    except OtherCluster:
         raise CommandError(
             f"{recording.origin} is a recording of another cluster than {client.server}",
             "Give this one a name with --origin /NAME, or add --relist to replace the copy.",
-        )
+        ) from None
 
 
 def last_words(recording: Recording) -> str:
@@ -164,16 +165,13 @@ def restart(recording: Recording, target: ApiTarget, *, relist: bool) -> Status:
     raise CommandError(f"the recording has stopped:\n{last_words(recording)}")
 
 
-def remove(recording: Recording, session: Session) -> None:
-    """Delete the copy, the retained history and the settings, in an order that can be repeated.
-
-    A compaction would also discard the last hour, but of all origins.
-    """
-    stop(recording)
+def remove_copy(recording: Recording, session: Session) -> None:
+    """A compaction would also discard the last hour of history, but that of all origins."""
     target = target_of(recording, session)
     if target.value:
         target.remove()
-    if session.value(RULE, recording.origin):
-        session.rows("SELECT store.retain(NULL, NULL, origin => %s)", recording.origin)
-    for suffix in "log", "lock", "json":
-        recording.file(suffix).unlink(missing_ok=True)
+    try:
+        if session.value(RULE, recording.origin):
+            session.rows("SELECT store.retain(NULL, NULL, origin => %s)", recording.origin)
+    except InsufficientPrivilege:
+        warn("this role may not remove a retention rule, so the history that one keeps stays")
