@@ -14,7 +14,7 @@ import json
 import os
 import re
 import sys
-from argparse import ArgumentParser, Namespace
+from argparse import SUPPRESS, ArgumentParser, Namespace
 from collections.abc import Iterable, Iterator
 from datetime import datetime
 from itertools import groupby
@@ -95,6 +95,8 @@ def configure(parser: ArgumentParser) -> None:
     limit = "read only the newest N writes (default: %(default)s)"
     add("--limit", type=int, default=DEFAULT_LIMIT, metavar="N", help=limit)
     add("--color", choices=("auto", "always", "never"), default="auto")
+    # An abbreviation that --context would make ambiguous.
+    add("--co", dest="color", choices=("auto", "always", "never"), default=SUPPRESS, help=SUPPRESS)
     arguments.define(parser, run)
 
 
