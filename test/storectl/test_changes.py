@@ -20,6 +20,7 @@ from storectl.history.writes import Identity, Write
 from storectl.kube import gitops, helm, managed_fields
 from storectl.kube.client import ApiError
 from storectl.kube.redaction import is_redacted, redact_embedded
+from storectl.undo import api_change
 from storectl.undo import change_coverage, change_plan, edits, execution, inversion, ownership
 from storectl.undo.change import item_of
 from storectl.undo.execution import Stage, Task
@@ -403,6 +404,46 @@ class Plans(unittest.TestCase):
             CommandError, "cannot undo", command.check, plan, Namespace(partial=False)
         )
         self.assertEqual(len(command.check(plan, Namespace(partial=True))), 1)
+
+    def test_other_owners_are_no_success(self):
+        owned_before = state("ConfigMap/c", metadata={"ownerReferences": [{"name": "a"}]})
+        orphan = state("ConfigMap/c")
+        with patch.object(command, "warn"):
+            problems = command.check(
+                decided(owned_before, orphan, orphan), Namespace(partial=False)
+            )
+        self.assertRegex(problems[0], "ownerReferences")
+
+    def test_the_cluster_is_checked_again_after_the_confirmation(self):
+        writer, new = Mock(), state("ConfigMap/c")
+        writer.cluster.check_unchanged.side_effect = CommandError("redirected")
+        plan = decided(None, new, new)
+        plan.select = Mock()
+        prepared = Mock(), Mock(), Mock(), Mock(), plan, True
+        with (
+            patch.multiple(
+                command, ApiChange=lambda *_: writer, settings=Mock(), show=Mock(), explain=Mock()
+            ),
+            patch.object(command.integrity, "on_any_member", lambda *_: prepared),
+            self.assertRaisesRegex(CommandError, "redirected"),
+        ):
+            command.run(Mock(id="1", dry_run=False))
+        writer.execute.assert_not_called()
+
+    def test_only_an_unchanged_recreation_without_data_is_replaced(self):
+        def validated(kind, is_recreated, later=2):
+            sides = [state(f"{kind}/a", spec=n) for n in (1, 2)]
+            plan = decided(*sides, sides[1] | ({"more": 1} if later != 2 else {}))
+            plan.steps[0].item.is_recreated = is_recreated
+            writer = api_change.ApiChange(Mock(), plan)
+            writer.place = lambda _: Mock(write=Mock(side_effect=ApiError(422, b"immutable")))
+            writer.validate(plan.steps[0])
+            return plan.states[0].action == "replace"
+
+        self.assertTrue(validated("ConfigMap", True))
+        self.assertFalse(validated("ConfigMap", False))
+        self.assertFalse(validated("ConfigMap", True, later=3))
+        self.assertFalse(validated("PersistentVolumeClaim", True))
 
     def test_a_long_gap_of_its_kinds_makes_a_change_doubtful(self):
         def lacks(kind, seconds):

@@ -39,6 +39,7 @@ from storectl.undo.change_plan import (
     ChangePlan,
 )
 from storectl.undo.cluster import Cluster
+from storectl.undo.manifests import owner_names
 from storectl.undo.selection import Selection
 from storectl.undo.states import amount, listing
 
@@ -194,6 +195,12 @@ def check(plan: ChangePlan, options: Namespace) -> list[str]:
     for step in (step for step in plan.steps if step.protected):
         problems.append(edits.describe_protection(step.state, step.protected))
         warn(f"{problems[-1]}; to accept that, add --include TYPE/NAME")
+    for step in plan.steps:
+        before, after, live = step.item.before, step.item.after, step.live
+        if before and after and live:
+            if owner_names(before) not in (owner_names(after), owner_names(live)):
+                problems.append(f"the ownerReferences of {step.state} are not reverted")
+                warn(f"{problems[-1]}, because a missing owner would have the object deleted")
     return problems
 
 

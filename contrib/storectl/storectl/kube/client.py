@@ -19,6 +19,8 @@ log = logging.getLogger(__name__)
 Object = dict[str, Any]
 Query = Mapping[str, str | int]
 
+JSON = "application/json"
+METADATA = f"{JSON};as=PartialObjectMetadataList;g=meta.k8s.io;v=v1,{JSON}"
 CONNECT_SECONDS = 10
 READ_SECONDS = 70  # the API server ends requests after 60 s
 # Credentials are read again this often, and after a 401: their files and plugins rotate them.

@@ -16,10 +16,10 @@ from storectl.errors import CommandError
 from storectl.etcd.client import shown
 from storectl.etcd.messages import delete, put
 from storectl.kube import streams
-from storectl.kube.client import ApiError
+from storectl.kube.client import JSON, METADATA, ApiError
 from storectl.mirror.api_gaps import Moment
 from storectl.mirror.api_objects import Entry, Rendered, Renderer, head, stamp_of
-from storectl.mirror.api_source import JSON, METADATA, Channel, Source, is_before
+from storectl.mirror.api_source import Channel, Source, is_before
 from storectl.mirror.api_target import Change, Gap, Position, Queue
 from storectl.output import warn
 

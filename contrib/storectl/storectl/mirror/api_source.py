@@ -12,11 +12,9 @@ from typing import Any
 
 from storectl.errors import CommandError
 from storectl.kube import streams
-from storectl.kube.client import READ_SECONDS, ApiError, Client, Object, Query
+from storectl.kube.client import JSON, READ_SECONDS, ApiError, Client, Object, Query
 from storectl.kube.discovery import Resource
 
-JSON = "application/json"
-METADATA = f"{JSON};as=PartialObjectMetadataList;g=meta.k8s.io;v=v1,{JSON}"
 CHUNK_BYTES = 1 << 16
 PAGE_BYTES = 4_000_000
 FIRST_PAGE_OBJECTS = 50

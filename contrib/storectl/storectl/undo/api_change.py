@@ -6,11 +6,10 @@ from functools import partial
 from storectl.errors import CommandError
 from storectl.history.writes import Identity
 from storectl.kube import helm
-from storectl.kube.client import ApiError
+from storectl.kube.client import METADATA, ApiError
 from storectl.kube.objects import Object, dig, entries, label
 from storectl.manifest.kinds import DEFINITION
-from storectl.output import warn
-from storectl.undo import edits, inversion, manifests
+from storectl.undo import edits, inversion
 from storectl.undo.api_plan import CANNOT, EARLIER, limitation
 from storectl.undo.change_plan import (
     CONFLICT,
@@ -29,7 +28,6 @@ from storectl.undo.execution import Stage, Task, stage_of_edit, stage_of_removal
 from storectl.undo.rules import CLAIM, FILTERED
 from storectl.undo.states import RESTORE, State
 
-METADATA = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1,application/json"
 INVALID = (400, 422)  # other refusals can end when earlier objects are written
 
 
@@ -151,8 +149,6 @@ class ApiChange(Creator):
             counts = [dig(each, *inversion.REPLICAS) for each in (before, after, live)]
             if counts[1] not in (counts[0], counts[2]):
                 edits.warn_of_autoscaler(self.cluster, step.state, before, live)
-            if manifests.owner_names(before) != manifests.owner_names(after):
-                warn(f"the ownerReferences of {step.state} have changed too, and are not reverted")
             edits.warn_of_owner(step.state, live)
 
     def perform(self, step: Step) -> None:
