@@ -182,7 +182,7 @@ history_add(HistoryKind kind, Datum *values, bool *isnull)
 
 		if (is_full(history, time) && !(is_pinned && kind == HISTORY_OF_KEYS))
 			(void) segment_ring_move_on(&history->ring);
-		history->writer = table_writer_open(current_segment(history)->table, RowExclusiveLock);
+		history->writer = table_writer_open_segment(current_segment(history)->table);
 		MemoryContextSwitchTo(caller);
 	}
 	segment = current_segment(history);

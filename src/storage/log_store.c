@@ -424,7 +424,7 @@ log_store_append(const LogEntry *entries, uint32 n_entries)
 			writer = NULL;
 		}
 		if (writer == NULL)
-			writer = table_writer_open(current_segment()->table, RowExclusiveLock);
+			writer = table_writer_open_segment(current_segment()->table);
 		append_entry(writer, &entries[i], buffer);
 		note_appended(&entries[i]);
 	}

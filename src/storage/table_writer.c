@@ -57,8 +57,8 @@
 #include "storage/table_shape.h"
 #include "storage/bufmgr.h"
 #include "storage/row_lookup.h"
-#include "storage/smgr.h"
 #include "storage/user_index.h"
+#include "storage/write_behind.h"
 #include "utils/fmgroids.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
@@ -77,6 +77,7 @@ struct TableWriter
 	ResultRelInfo *info;		/* with the store's own indexes, open */
 	Bitmapset  *used_indexes;	/* of those, the ones with an insertion so far */
 	UserIndexes *user_indexes;	/* NULL: there are none */
+	bool		is_segment;
 
 	/* rows gathered: the first n_rows of the slots made so far */
 	int			n_slots;
@@ -209,6 +210,15 @@ table_writer_open(Oid table, LOCKMODE lockmode)
 	open_indexes(writer);
 
 	MemoryContextSwitchTo(oldcontext);
+	return writer;
+}
+
+TableWriter *
+table_writer_open_segment(Oid table)
+{
+	TableWriter *writer = table_writer_open(table, RowExclusiveLock);
+
+	writer->is_segment = true;
 	return writer;
 }
 
@@ -401,27 +411,6 @@ table_writer_insert(TableWriter *writer, Datum *values, bool *isnull)
 		table_writer_flush(writer);
 }
 
-/*
- * backend_flush_after does not cover the zeros with which tables are extended.  After a
- * bulk load the kernel would write them all at once, and commits would wait for that.
- */
-static void
-write_back_new_pages(TableWriter *writer)
-{
-	BlockNumber step = (BlockNumber) backend_flush_after;
-
-	if (step == 0 || writer->rel->rd_tableam != GetHeapamTableAmRoutine())
-		return;
-	for (int i = 0; i < writer->n_rows; i++)
-	{
-		ItemPointer tid = &writer->slots[i]->tts_tid;
-		BlockNumber block = ItemPointerGetBlockNumber(tid);
-
-		if (block > 0 && block % step == 0 && ItemPointerGetOffsetNumber(tid) == FirstOffsetNumber)
-			smgrwriteback(RelationGetSmgr(writer->rel), MAIN_FORKNUM, block - step, step);
-	}
-}
-
 void
 table_writer_flush(TableWriter *writer)
 {
@@ -434,8 +423,15 @@ table_writer_flush(TableWriter *writer)
 	/* The table access method may leave things in the current context. */
 	oldcontext = MemoryContextSwitchTo(GetPerTupleMemoryContext(estate));
 	table_multi_insert(writer->rel, writer->slots, writer->n_rows,
-					   GetCurrentCommandId(true), 0, NULL);
-	write_back_new_pages(writer);
+					   GetCurrentCommandId(true), writer->is_segment ? TABLE_INSERT_SKIP_FSM : 0,
+					   NULL);
+	for (int i = 0; i < writer->n_rows; i++)
+	{
+		ItemPointer tid = &writer->slots[i]->tts_tid;
+
+		if (ItemPointerGetOffsetNumber(tid) == FirstOffsetNumber)
+			write_behind(writer->rel, ItemPointerGetBlockNumber(tid), writer->is_segment);
+	}
 	insert_index_entries(writer, writer->slots, writer->n_rows, false, false);
 	for (int i = 0; i < writer->n_rows; i++)
 		ExecClearTuple(writer->slots[i]);

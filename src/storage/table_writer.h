@@ -83,6 +83,12 @@ extern void table_reindex(Oid table);
 extern TableWriter *table_writer_open(Oid table, LOCKMODE lockmode);
 extern void table_writer_close(TableWriter *writer);
 
+/*
+ * Open a table that is only appended to.  Rows do not fill the gaps in earlier pages, which
+ * would then be written again (write_behind.h).
+ */
+extern TableWriter *table_writer_open_segment(Oid table);
+
 /* Insert a row, one value per column; it is copied. */
 extern void table_writer_insert(TableWriter *writer, Datum *values, bool *isnull);
 
