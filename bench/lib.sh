@@ -53,9 +53,10 @@ bench_settings()
 		shared_buffers = 256MB
 		max_wal_size = 4GB
 		min_wal_size = 2GB
-		wal_buffers = 64MB
-		checkpoint_timeout = 30s
-		checkpoint_completion_target = 0.5
+		wal_compression = lz4
+		checkpoint_timeout = 15min
+		checkpoint_completion_target = 0.05
+		store.checkpoint_distance = 512MB
 		backend_flush_after = 1MB
 		unix_socket_directories = '$WORKSHOP'
 		${SETTING:-}

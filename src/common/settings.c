@@ -44,6 +44,7 @@ int			store_max_object_size = 1536;
 int			store_validation = VALIDATION_IGNORE;
 bool		store_client_side_apply = false;
 int			store_max_apply_delay = 2000;
+int			store_checkpoint_distance = 0;
 int			store_max_bloat = 4194304;
 int			store_etcd_token_ttl = 3600;
 int			store_etcd_max_txn_ops = ETCD_DEFAULT_TXN_OPS;
@@ -173,6 +174,9 @@ static const struct
 	{"store.max_bloat", "Size of the dead rows in the store's tables that one transaction may retain.",
 	"A transaction that retains more is canceled. -1 means no limit.",
 	&store_max_bloat, 4194304, -1, INT_MAX, PGC_SIGHUP, GUC_UNIT_KB},
+	{"store.checkpoint_distance", "Amount of WAL after which the store starts a checkpoint.",
+		"This limits the time of crash recovery. 0 leaves checkpoints to the server.",
+	&store_checkpoint_distance, 0, 0, INT_MAX, PGC_SIGHUP, GUC_UNIT_MB},
 	{"store.inbox_size", "Shared memory for requests and messages queued for the raft worker.",
 	NULL, &store_inbox_size, MIN_INBOX_KB, 4 * STORE_MAX_OBJECT_KB, 1048576, PGC_POSTMASTER,
 	GUC_UNIT_KB, check_inbox_size},

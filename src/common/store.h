@@ -106,6 +106,7 @@ extern int	store_etcd_token_ttl;	/* in seconds */
 extern int	store_etcd_max_txn_ops;
 extern int	store_etcd_max_request_bytes;
 extern int	store_max_apply_delay;
+extern int	store_checkpoint_distance;	/* in MB; 0: none */
 extern int	store_max_bloat;	/* in kB; -1: no limit */
 extern int	store_inbox_size;
 extern int	store_log_segment_size;

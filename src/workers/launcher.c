@@ -11,7 +11,7 @@
  * The flush worker only saves time, so it runs only while no other lacks a slot.
  *
  * As it waits for nothing, it also looks whether the others get on, and which
- * sessions block them.
+ * sessions block them, and starts checkpoints.
  *
  * Copyright (c) 2026, store contributors
  *
@@ -24,6 +24,7 @@
 #include "access/table.h"
 #include "access/tableam.h"
 #include "access/xact.h"
+#include "access/xlog.h"
 #include "cluster/lock_conflict.h"
 #include "cluster/standing.h"
 #include "catalog/pg_database.h"
@@ -33,6 +34,7 @@
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "postmaster/bgworker.h"
+#include "postmaster/bgwriter.h"
 #include "postmaster/interrupt.h"
 #include "postmaster/postmaster.h"
 #include "transport/resolver.h"
@@ -51,6 +53,7 @@
 
 /* How often it looks at what goes on, if nothing wakes it. */
 #define WATCH_MS			500
+#define IDLE_WATCH_MS		2000
 
 typedef struct WorkerEntry
 {
@@ -243,10 +246,9 @@ do_without_flush_worker(uint64 now)
  * to sleep at most.
  */
 static long
-tend_workers(void)
+tend_workers(long sleep_ms)
 {
 	uint64		now = monotonic_ms();
-	long		sleep_ms = WATCH_MS;
 
 	forget_if_stopped(flush_worker);
 	for (int i = 0; i < lengthof(workers); i++)
@@ -301,6 +303,39 @@ all_running(void)
 	return true;
 }
 
+/*
+ * Limit the WAL that a restart after a crash replays.  max_wal_size would do that too, but it is
+ * also the limit for recycled segments: a busy server would create some during each checkpoint,
+ * and commits wait for that.
+ */
+static void
+tend_checkpoints(void)
+{
+	static XLogRecPtr requested_after = InvalidXLogRecPtr;
+	XLogRecPtr	redo = GetRedoRecPtr();
+
+	if (store_checkpoint_distance == 0 || redo == requested_after ||
+		GetXLogInsertRecPtr() - redo < (uint64) store_checkpoint_distance * 1024 * 1024)
+		return;
+	requested_after = redo;
+	RequestCheckpoint(0);
+}
+
+/* Return the time until the next look.  A lock wait is always seen before its limit has passed. */
+static long
+watch_interval_ms(void)
+{
+	static uint64 last_applied;
+	uint64		applied = pg_atomic_read_u64(&progress->applied_index);
+	bool		is_idle = applied == last_applied && standing_published() != STANDING_CATCHING_UP &&
+		applied >= pg_atomic_read_u64(&progress->commit_index) && !server_is_stopping();
+
+	last_applied = applied;
+	for (int i = 0; i < lengthof(workers); i++)
+		is_idle = is_idle && status_worker_waits_since(workers[i].kind) == 0;
+	return is_idle ? Max(Min(store_max_apply_delay, IDLE_WATCH_MS), WATCH_MS) : WATCH_MS;
+}
+
 /* See that the other processes get on. */
 static void
 watch(MemoryContext context)
@@ -310,6 +345,7 @@ watch(MemoryContext context)
 	status_measure_lag();
 	lock_conflict_tend();
 	member_sessions_tend_shutdown();
+	tend_checkpoints();
 	MemoryContextSwitchTo(caller);
 	MemoryContextReset(context);
 }
@@ -347,7 +383,7 @@ store_launcher_main(Datum arg)
 		if (all_running() || database_exists())
 		{
 			reported = false;
-			sleep_ms = tend_workers();
+			sleep_ms = tend_workers(watch_interval_ms());
 			if (all_running())
 				status_clear_problem(WORKER_LAUNCHER);
 		}

@@ -126,7 +126,7 @@ $standby->append_conf('postgresql.conf', 'max_worker_processes = 20');
 $standby->restart;
 $before = server_state();
 fails([ @init, qw(-c max_worker_processes=20) ], 0,
-	qr/not\ tuned.*checkpoint_timeout=30s.*double/sx,
+	qr/not\ tuned.*checkpoint_distance=512MB.*double/sx,
 	'after these steps init succeeds, and only advises tuning');
 is(sql($host, 'SHOW checkpoint_timeout; SHOW max_wal_size'), "5min\n200MB", 'the settings stay');
 sql($host, 'SELECT store.put(' . StoreCluster::configmap("c$_", 'hush') . ')') for 1 .. 3;

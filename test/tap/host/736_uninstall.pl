@@ -35,7 +35,7 @@ sub tuning
 {
 	my ($name) = @_;
 	my @settings = qw(min_wal_size max_wal_size checkpoint_timeout checkpoint_completion_target
-	  wal_buffers backend_flush_after);
+	  store.checkpoint_distance wal_compression backend_flush_after);
 
 	return sql($name, join ';', map { "SHOW $_" } @settings) =~ tr/\n/ /r;
 }
@@ -52,7 +52,8 @@ for my $name (qw(a b c))
 		"port = $port{$name}\nunix_socket_directories = '$top'\n");
 }
 append_to_file("$top/b/postgresql.conf",
-	"max_wal_size = 9GB\nwal_buffers = 2MB\ncheckpoint_timeout = 1h\nbackend_flush_after = 2MB");
+	"max_wal_size = 9GB\nwal_compression = pglz\n"
+	  . "checkpoint_timeout = 1h\nbackend_flush_after = 2MB");
 capture(qw(pg_ctl start -l), "$top/log", '-D', "$top/c");
 sql('c', $_) for 'CREATE DATABASE k', q{SELECT pg_create_physical_replication_slot('replica')};
 capture(qw(pg_ctl stop -D), "$top/c");
@@ -62,9 +63,9 @@ like(succeeds([ 'init', "$top/certs/a", '-D', "$top/new", '--dry-run' ], 'a dry 
 ok(!-e "$top/new", 'and creates none');
 
 succeeds([ init($_), qw(-c max_worker_processes=20) ], "init $_") for qw(a b c);
-is(tuning('a'), '2GB 4GB 30s 0.5 64MB 1MB', 'a server without other work is tuned');
-is(tuning('b'), '2GB 9GB 1h 0.9 2MB 2MB', "except where the operator has chosen a value");
-is(tuning('c'), '80MB 1GB 5min 0.9 4MB 0', 'any other is not');
+is(tuning('a'), '2GB 4GB 15min 0.05 512MB lz4 1MB', 'a server without other work is tuned');
+is(tuning('b'), '2GB 9GB 1h 0.9 0 pglz 2MB', "except where the operator has chosen a value");
+is(tuning('c'), '80MB 1GB 5min 0.9 0 off 0', 'any other is not');
 fails(uninstall('a'), 1, qr/still\ a\ member.*member\ remove\ a/sx, 'a member is not uninstalled');
 is(sql('a', 'SELECT count(*) FROM store.members', 'k'), 3, 'and keeps serving');
 

@@ -10,7 +10,7 @@ from storectl.host.server import Server
 Change = dict[str, str]
 
 TLS = "Clients that verify the server must trust the cluster's CA."
-FULL_PAGES = "A crash is recovered sooner, and all databases write more WAL."
+CHECKPOINTS = "Checkpoints of all databases are short, and follow the amount of WAL."
 EFFECTS = {
     "shared_preload_libraries": "The store's hooks run in all sessions, and its workers start.",
     "max_worker_processes": "Hot standbys need at least this value.",
@@ -26,9 +26,9 @@ EFFECTS = {
     " reserved for each member.",
     "min_wal_size": "The WAL keeps this much disk space.",
     "max_wal_size": "The WAL can take this much disk space.",
-    "wal_buffers": "The server takes this much more memory.",
+    "wal_compression": "Page images take less WAL. Standbys and WAL readers need lz4.",
     "backend_flush_after": "Sessions write out their pages sooner.",
-    **dict.fromkeys(tuning.CHECKPOINTS, FULL_PAGES),
+    **dict.fromkeys([*tuning.CHECKPOINTS, "store.checkpoint_distance"], CHECKPOINTS),
 }
 
 

@@ -2,20 +2,24 @@
 
 import os
 
+from storectl.errors import CommandError
 from storectl.host.server import Server
 from storectl.host.settings_files import add_to_list, list_items
 
 STORE_WORKERS = 12
 # Creating WAL segments stalls commits, so keep enough of them to recycle.
 WAL_MINIMUM_MB = {"min_wal_size": 2048, "max_wal_size": 4096}
-# With less, installing a Raft snapshot waits whenever a WAL segment is flushed.
-WAL_BUFFERS = "64MB"
-# A crashed member replays the WAL of at most 45 s.  Only PostgreSQL's defaults are replaced.
-CHECKPOINTS = {"checkpoint_timeout": ("300", "30s"), "checkpoint_completion_target": ("0.9", "0.5")}
+# The store starts a checkpoint when there is enough WAL, and a short one bounds the replay after a
+# crash.  Only PostgreSQL's defaults are replaced.
+CHECKPOINTS = {
+    "checkpoint_timeout": ("300", "15min"),
+    "checkpoint_completion_target": ("0.9", "0.05"),
+}
+CHECKPOINT_DISTANCE = "512MB"
 PRICE = (
-    "These settings apply to all databases. Frequent checkpoints shorten the restart after a crash,"
-    " but write more full pages, which can more than double the WAL of other applications. The"
-    " WAL sizes reserve up to 4 GB of disk, and wal_buffers takes 64 MB of memory."
+    "These settings apply to all databases. Checkpoints after 512 MB of WAL shorten the restart"
+    " after a crash, but a busy application then writes more full pages, which can more than"
+    " double its WAL. The WAL sizes reserve up to 4 GB of disk."
 )
 
 LISTS = ("shared_preload_libraries", "listen_addresses")
@@ -34,6 +38,14 @@ def first_settings(server: Server) -> dict[str, str]:
     return settings
 
 
+def has_lz4(server: Server) -> bool:
+    try:
+        server.setting("wal_compression", "lz4")
+    except CommandError:
+        return False
+    return True
+
+
 def production_settings(server: Server) -> dict[str, str]:
     """Return what makes the store faster, at the expense of the server's other work."""
     settings = {
@@ -43,10 +55,11 @@ def production_settings(server: Server) -> dict[str, str]:
     }
     if server.setting("backend_flush_after") == "0":
         settings["backend_flush_after"] = "1MB"
-    if server.setting("wal_buffers") == "-1":
-        settings["wal_buffers"] = WAL_BUFFERS
+    if server.setting("wal_compression") == "off" and has_lz4(server):
+        settings["wal_compression"] = "lz4"
     if all(server.setting(name) == default for name, (default, _) in CHECKPOINTS.items()):
         settings |= {name: value for name, (_, value) in CHECKPOINTS.items()}
+        settings["store.checkpoint_distance"] = CHECKPOINT_DISTANCE
     return settings
 
 
