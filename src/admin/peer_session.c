@@ -30,6 +30,7 @@
 #include "replication/message_check.h"
 #include "miscadmin.h"
 #include "nodes/parsenodes.h"
+#include "protocol/peer_message.h"
 #include "storage/row_policy.h"
 #include "cluster/reserved_connections.h"
 #include "ipc/node_status.h"
@@ -99,6 +100,21 @@ refuse_message(const Refusal *refusal)
 }
 
 /*
+ * Tell whether a message can wait for the leader's next heartbeat.  A reply that the leader
+ * waits for answers a message that was sent after the flag was cleared.
+ */
+static bool
+can_wait(const char *data, Size length)
+{
+	Message		message;
+
+	return pg_atomic_read_u32(&progress->leader_is_quiet) &&
+		message_decode_header(data, length, &message.header) == NULL &&
+		message.header.kind == MESSAGE_RAFT && message_decode(data, length, &message) == NULL &&
+		message.raft.type == RAFT_MSG_APPEND_REPLY && message.raft.accepted;
+}
+
+/*
  * Give a message to the raft worker.  Waiting for space slows the sender down, whereas a lost
  * APPEND makes all that follow it useless.  Do not wait again for a worker that stands still.
  */
@@ -108,7 +124,7 @@ hand_on(const char *data, Size length)
 	static bool was_taken = true;
 
 	was_taken = raft_queue_put_by(monotonic_ms() + (was_taken ? store_election_timeout : 0),
-								  QUEUED_MESSAGE, NULL, data, length, false);
+								  QUEUED_MESSAGE, NULL, data, length, can_wait(data, length));
 }
 
 Datum

@@ -573,11 +573,17 @@ on_stream(void *context, PGresult *result)
 	PQclear(result);
 }
 
+static bool
+stream_is_due(void)
+{
+	return stream_query == NULL && n_watchers > 0;
+}
+
 /* Ask for the next changes, unless there are no watchers. */
 static void
 read_stream(void)
 {
-	if (stream_query == NULL && n_watchers > 0)
+	if (stream_is_due())
 		stream_query = session_changes(stream_pool, NULL,
 									   part_revision ? part_revision - 1 : position,
 									   NULL, 0, NULL, 0, ETCD_CHANGES_FROM(part_ordinal),
@@ -589,5 +595,5 @@ changes_init(const char *conninfo)
 {
 	stream_pool = session_pool(conninfo, 1);
 	history_pool = session_pool(conninfo, HISTORY_SESSIONS);
-	loop_every(RETRY_MS, read_stream);
+	loop_while(stream_is_due, RETRY_MS, read_stream);
 }

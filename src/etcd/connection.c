@@ -662,10 +662,16 @@ connection_leader_lost(void)
 				call_end(call, ETCD_UNAVAILABLE, ERROR_NO_LEADER);
 }
 
+static bool
+has_work(void)
+{
+	return has_pending_work;
+}
+
 void
 connection_init(void)
 {
 	loop_every(CHECK_INTERVAL_MS, check_connections);
-	loop_every(DRAIN_CHECK_MS, review_and_drain);
+	loop_while(has_work, DRAIN_CHECK_MS, review_and_drain);
 	loop_at_end_of_turn(flush_marked);
 }

@@ -732,8 +732,14 @@ check_waits(void)
 	}
 }
 
+static bool
+has_waits(void)
+{
+	return waits != NULL;
+}
+
 void
 lock_init(void)
 {
-	loop_every(CHECK_INTERVAL_MS, check_waits);
+	loop_while(has_waits, CHECK_INTERVAL_MS, check_waits);
 }

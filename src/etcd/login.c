@@ -346,11 +346,17 @@ login_begin(Call *call, const uint8_t *message, size_t length)
 	addresses[login->address].n_logins++;
 }
 
+static bool
+has_logins(void)
+{
+	return logins != NULL;
+}
+
 void
 login_init(const char *conninfo, const char *host)
 {
 	server = conninfo;
 	server_host = host;
-	loop_every(BEGIN_INTERVAL_MS, check_logins);
+	loop_while(has_logins, BEGIN_INTERVAL_MS, check_logins);
 	token_use_init();
 }

@@ -17,10 +17,12 @@
 
 #define MAX_EVENTS		256
 #define MAX_WORK		16
+#define IDLE_MS			3000
 
 typedef struct Work
 {
 	void		(*work) (void);
+	bool		(*is_needed) (void);	/* NULL: always */
 	int			interval_ms;
 	int64_t		due;
 } Work;
@@ -29,6 +31,7 @@ static int	epoll_fd = -1;
 static int64_t now;
 static int64_t wake_at = INT64_MAX;
 static bool is_stopping;
+static bool is_idle;
 static Work periodic[MAX_WORK];
 static int	n_periodic;
 static void (*at_end[MAX_WORK]) (void);
@@ -86,13 +89,29 @@ loop_release(Source *source)
 	released = source;
 }
 
+/* Deadlines are multiples of their intervals, so that several share a wakeup. */
+static int64_t
+next_multiple(int64_t time, int interval_ms)
+{
+	return time - time % interval_ms + interval_ms;
+}
+
+void
+loop_while(bool (*is_needed) (void), int interval_ms, void (*work) (void))
+{
+	periodic[n_periodic++] = (Work) {work, is_needed, interval_ms, next_multiple(now, interval_ms)};
+}
+
 void
 loop_every(int interval_ms, void (*work) (void))
 {
-	periodic[n_periodic++] = (Work)
-	{
-		.work = work,.interval_ms = interval_ms,.due = now + interval_ms
-	};
+	loop_while(NULL, interval_ms, work);
+}
+
+void
+loop_set_idle(bool idle)
+{
+	is_idle = idle;
 }
 
 void
@@ -126,7 +145,7 @@ do_periodic_work(void)
 	for (int i = 0; i < n_periodic; i++)
 		if (periodic[i].due <= now)
 		{
-			periodic[i].due = now + periodic[i].interval_ms;
+			periodic[i].due = next_multiple(now, periodic[i].interval_ms);
 			periodic[i].work();
 		}
 }
@@ -138,8 +157,14 @@ time_to_wait(void)
 	int64_t		next = wake_at;
 
 	for (int i = 0; i < n_periodic; i++)
-		if (periodic[i].due < next)
-			next = periodic[i].due;
+	{
+		int64_t		due = periodic[i].due;
+
+		if (periodic[i].is_needed == NULL && is_idle)
+			due = next_multiple(due - 1, IDLE_MS);
+		if (due < next && (periodic[i].is_needed == NULL || periodic[i].is_needed()))
+			next = due;
+	}
 	return next <= now ? 0 : (int) (next - now);
 }
 

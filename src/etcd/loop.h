@@ -38,6 +38,12 @@ extern void loop_release(Source *source);
 /* Call this every so many milliseconds. */
 extern void loop_every(int interval_ms, void (*work) (void));
 
+/* Do so too, but wake up for it only while it is needed.  Other turns call it in any case. */
+extern void loop_while(bool (*is_needed) (void), int interval_ms, void (*work) (void));
+
+/* While the program is idle, the work of loop_every() can be up to three seconds late. */
+extern void loop_set_idle(bool idle);
+
 /* Call this at the end of each turn. */
 extern void loop_at_end_of_turn(void (*work) (void));
 

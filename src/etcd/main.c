@@ -58,6 +58,7 @@ static void
 follow_state(void)
 {
 	listeners_set_open(member.is_serving && !is_ending);
+	loop_set_idle(connection_count() == 0 && member_is_well());
 	if (is_ending && connection_count() == 0)
 		loop_stop();
 }

@@ -39,6 +39,7 @@ static int	n_pending_polls;
 static int	n_silent_polls;
 static char logged_reason[512]; /* why the member is not serving */
 static int64_t leaderless_since;	/* 0: it has a leader */
+static int64_t stalled_since;	/* 0: no worker is behind */
 
 static void
 stop_serving(const void *reason, size_t length)
@@ -58,7 +59,6 @@ static bool
 is_hung(const ProtobufField *report)
 {
 	static uint64_t progress;
-	static int64_t stalled_since;
 
 	if (report[PB_REPORT_STALL].length == 0)
 		stalled_since = 0;
@@ -179,6 +179,12 @@ member_poll(void)
 	service_query(SHARES_SNAPSHOT, NULL, "Endpoint/Report", numbers.data, numbers.length,
 				  on_report, NULL);
 	buffer_free(&numbers);
+}
+
+bool
+member_is_well(void)
+{
+	return member.is_serving && leaderless_since == 0 && stalled_since == 0 && n_silent_polls <= 1;
 }
 
 static void

@@ -32,6 +32,9 @@ extern MemberStatus member;
 /* Start polling the member. */
 extern void member_init(void);
 
+/* Tell whether the last report was recent, and showed a leader and no stalled worker. */
+extern bool member_is_well(void);
+
 /* Poll now, because a request has failed in a way that suggests a change. */
 extern void member_poll(void);
 

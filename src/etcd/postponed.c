@@ -130,8 +130,14 @@ poll_member(void)
 		query = service_ask_revision(on_status, NULL);
 }
 
+static bool
+has_calls(void)
+{
+	return first != NULL;
+}
+
 void
 postponed_init(void)
 {
-	loop_every(POLL_MS, poll_member);
+	loop_while(has_calls, POLL_MS, poll_member);
 }

@@ -807,6 +807,18 @@ check_sessions(void)
 	}
 }
 
+static bool
+needs_checks(void)
+{
+	for (const SessionPool *pool = pools; pool != NULL; pool = pool->next)
+	{
+		for (int i = 0; i < pool->size; i++)
+			if (pool->n_waiting > 0 || pool->sessions[i].state != SESSION_READY)
+				return true;
+	}
+	return false;
+}
+
 SessionPool *
 session_pool(const char *conninfo, int size)
 {
@@ -814,7 +826,7 @@ session_pool(const char *conninfo, int size)
 
 	if (pools == NULL)
 	{
-		loop_every(CHECK_INTERVAL_MS, check_sessions);
+		loop_while(needs_checks, CHECK_INTERVAL_MS, check_sessions);
 		loop_at_end_of_turn(dispatch_queries);
 	}
 	pool->next = pools;

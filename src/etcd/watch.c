@@ -29,6 +29,7 @@
 
 /* Streams with a watcher that is behind are looked at so often. */
 #define CHECK_INTERVAL_MS	50
+#define LONG_PROGRESS_MS	5000
 
 #define MAX_WATCHERS		1000000
 
@@ -52,6 +53,7 @@ typedef struct Response
 
 static WatchStream *streams;
 static int	n_wanted;			/* streams with wanted_progress */
+static int	n_passes;			/* that the last check began */
 static WatchCounts counts;
 static int	progress_interval_ms;
 
@@ -598,8 +600,8 @@ static void
 check_streams(void)
 {
 	WatchStream *next;
-	int			n_passes = 0;
 
+	n_passes = 0;
 	for (WatchStream *stream = streams; stream != NULL; stream = next)
 	{
 		next = stream->next;
@@ -686,10 +688,18 @@ watch_close(WatchStream *stream)
 	counts.streams--;
 }
 
+/* Other work on a stream can wait for the next poll of the member. */
+static bool
+has_urgent_work(void)
+{
+	return streams != NULL && (changes_has_behind() || n_wanted > 0 || n_passes > 0 ||
+							   progress_interval_ms < LONG_PROGRESS_MS);
+}
+
 void
 watch_init(const char *conninfo, int interval_ms)
 {
 	progress_interval_ms = interval_ms;
 	changes_init(conninfo);
-	loop_every(CHECK_INTERVAL_MS, check_streams);
+	loop_while(has_urgent_work, CHECK_INTERVAL_MS, check_streams);
 }

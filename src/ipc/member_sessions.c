@@ -184,8 +184,12 @@ server_is_stopping(void)
 void
 member_sessions_tend_shutdown(void)
 {
+	if (!server_is_stopping())
+		return;
+
 	/* The etcd worker exits by itself, after store-etcd has drained its clients. */
-	if (server_is_stopping() && status_worker_pid(WORKER_ETCD) == 0 &&
-		look_at_sessions(InvalidOid, false) == 0)
+	if (status_worker_pid(WORKER_ETCD) != 0)
+		status_wake(WORKER_ETCD);
+	else if (look_at_sessions(InvalidOid, false) == 0)
 		member_sessions_end(InvalidOid);
 }

@@ -182,6 +182,9 @@ typedef struct SharedProgress
 	 */
 	pg_atomic_uint64 raft_due_ms;
 
+	/* 1 while raft_is_quiet(): replies to heartbeats need not wake the raft worker. */
+	pg_atomic_uint32 leader_is_quiet;
+
 	/*
 	 * Since when committed entries have been waiting to be applied, by
 	 * monotonic_ms(); 0: they are not; launcher.

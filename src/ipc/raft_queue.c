@@ -33,6 +33,9 @@
 
 #define RECORD_HEADER	offsetof(QueuedRecord, data)
 
+/* An empty ring starts over from this offset on, so only a backlog takes more memory. */
+#define REWIND_BYTES	(256 * 1024)
+
 typedef struct RaftQueue
 {
 	slock_t		mutex;
@@ -147,18 +150,18 @@ is_dozed_through(QueuedKind kind)
 
 /*
  * Tell whether the consumer may sleep on, with this record ready: if it dozes, or if the
- * next record follows at once; but not if it cannot get past us to what lies behind, or if
+ * record can wait; but not if it cannot get past us to what lies behind, or if
  * the ring fills up.  The barrier pairs with that of raft_queue_doze(): we see that it woke
  * up, or it sees our record.
  */
 static bool
-may_sleep(QueuedKind kind, uint64 end, bool more_follow)
+may_sleep(QueuedKind kind, uint64 end, bool can_wait)
 {
 	uint64		n_bytes;
 	bool		newest;
 
 	pg_memory_barrier();
-	if (!is_dozed_through(kind) && !more_follow)
+	if (!is_dozed_through(kind) && !can_wait)
 		return false;
 	SpinLockAcquire(&queue->mutex);
 	n_bytes = queue->head - queue->tail;
@@ -169,7 +172,7 @@ may_sleep(QueuedKind kind, uint64 end, bool more_follow)
 
 static bool
 put(QueuedKind kind, const RequestId *request, const char *data, Size length,
-	bool more_follow)
+	bool can_wait)
 {
 	QueuedRecord *record;
 	uint64		end;
@@ -186,7 +189,7 @@ put(QueuedKind kind, const RequestId *request, const char *data, Size length,
 	pg_write_barrier();
 	record->kind = kind;
 
-	if (!may_sleep(kind, end, more_follow))
+	if (!may_sleep(kind, end, can_wait))
 		status_wake(WORKER_RAFT);
 	return true;
 }
@@ -207,11 +210,11 @@ raft_queue_put(QueuedKind kind, const RequestId *request, const char *data, Size
 
 bool
 raft_queue_put_by(uint64 deadline, QueuedKind kind, const RequestId *request,
-				  const char *data, Size length, bool more_follow)
+				  const char *data, Size length, bool can_wait)
 {
 	bool		done;
 
-	while (!(done = put(kind, request, data, length, more_follow)))
+	while (!(done = put(kind, request, data, length, can_wait)))
 	{
 		/* it may not know yet of what was put before */
 		status_wake(WORKER_RAFT);
@@ -277,6 +280,8 @@ void
 raft_queue_release(void)
 {
 	SpinLockAcquire(&queue->mutex);
+	if (queue->taken == queue->head && queue->head % queue->size >= REWIND_BYTES)
+		queue->taken = queue->head += queue->size - queue->head % queue->size;
 	queue->tail = queue->taken;
 	SpinLockRelease(&queue->mutex);
 	ConditionVariableBroadcast(&queue->space);

@@ -56,11 +56,11 @@ extern bool raft_queue_put(QueuedKind kind, const RequestId *request,
 						   const char *data, Size length);
 
 /*
- * Do the same, but wait for space until the deadline.  Interruptible.  If more follow at
- * once, the last of them wakes the raft worker.
+ * Do the same, but wait for space until the deadline.  Interruptible.  A record can wait if
+ * the raft worker will be woken anyway: by another one that follows at once, or by a timer.
  */
 extern bool raft_queue_put_by(uint64 deadline, QueuedKind kind, const RequestId *request,
-							  const char *data, Size length, bool more_follow);
+							  const char *data, Size length, bool can_wait);
 
 /*
  * Read the queue, as its consumer.  raft_queue_begin() drops what an earlier consumer had

@@ -477,3 +477,21 @@ raft_needed_index(const struct raft *node)
 
 	return index;
 }
+
+bool
+raft_is_quiet(const struct raft *node)
+{
+	uint32_t	i;
+
+	if (node->state != RAFT_LEADER || node->commit_index != node->log.last_index ||
+		node->n_reads > 0 || node->transfer_target != 0 || node->leaving != 0)
+		return false;
+
+	for (i = 0; i < node->config.config.n_members; i++)
+	{
+		if (i != node->self && node->peers[i].match_index != node->log.last_index)
+			return false;
+	}
+
+	return true;
+}

@@ -516,4 +516,10 @@ extern bool raft_wants_snapshot(const struct raft *node,
  */
 extern raft_index raft_needed_index(const struct raft *node);
 
+/*
+ * Tell whether this is a leader for which nothing waits: every member has the whole log, that
+ * is committed, and there is no read or transfer.  Accepted heartbeats then only prove contact.
+ */
+extern bool raft_is_quiet(const struct raft *node);
+
 #endif							/* RAFT_H */

@@ -15,6 +15,11 @@
 #include "utils/memutils.h"
 
 #define INITIAL_LENGTH 1024
+#define BLOCK_BYTES	(256 * 1024)
+
+/* Bytes kept for followers that are behind, and for those of a future leader. */
+#define NEEDED_BYTES	(16 * 1024 * 1024)
+#define SPARE_BYTES		(2 * 1024 * 1024)
 
 static struct
 {
@@ -35,8 +40,9 @@ entry_at(uint64 index)
 void
 log_cache_init(uint64 last_index)
 {
-	cache.context = AllocSetContextCreate(CurrentMemoryContext,
-										  "store log cache", ALLOCSET_DEFAULT_SIZES);
+	/* Entries are freed in their order, and this kind of context does not round up their sizes. */
+	cache.context = GenerationContextCreate(CurrentMemoryContext, "store log cache",
+											0, BLOCK_BYTES, BLOCK_BYTES);
 	cache.length = INITIAL_LENGTH;
 	cache.entries = MemoryContextAlloc(cache.context, cache.length * sizeof(LogEntry));
 	cache.last = last_index;
@@ -106,9 +112,10 @@ log_cache_truncate(uint64 from)
 }
 
 void
-log_cache_trim(uint64 written)
+log_cache_trim(uint64 written, uint64 needed)
 {
-	while (cache.bytes > LOG_CACHE_LIMIT && cache.first <= cache.last && cache.first <= written)
+	while (cache.bytes > (cache.first < needed ? SPARE_BYTES : NEEDED_BYTES) &&
+		   cache.first <= cache.last && cache.first <= written)
 		forget(cache.first++);
 }
 

@@ -16,9 +16,6 @@
 #include "common/store.h"
 #include "protocol/peer_message.h"
 
-/* Bytes kept for followers that are a little behind. */
-#define LOG_CACHE_LIMIT	(16 * 1024 * 1024)
-
 /* Start empty, after the given index, in the current memory context. */
 extern void log_cache_init(uint64 last_index);
 
@@ -28,8 +25,8 @@ extern void log_cache_append(const LogEntry *entry);
 /* Forget every entry from index on. */
 extern void log_cache_truncate(uint64 from);
 
-/* Forget old entries beyond the limit, but none above "written". */
-extern void log_cache_trim(uint64 written);
+/* Forget old entries, but none above "written".  The limit is higher from "needed" on. */
+extern void log_cache_trim(uint64 written, uint64 needed);
 
 /* Return an entry; NULL if it is not (any more) in the cache. */
 extern const LogEntry *log_cache_get(uint64 index);

@@ -234,7 +234,7 @@ let_apply_go_ahead(uint64 written_before)
  * so that no later step or flush has to reckon with them.
  */
 static void
-write_duties(void)
+write_duties(const struct raft *node)
 {
 	uint64		written = ready.written;
 	instr_time	start;
@@ -252,7 +252,7 @@ write_duties(void)
 	let_apply_go_ahead(written);
 	log_flush_commit(ready.written, ready.save_vote || ready.truncate_from != 0);
 
-	log_cache_trim(ready.written);
+	log_cache_trim(ready.written, raft_needed_index(node));
 	ready.truncate_from = 0;
 	ready.save_vote = false;
 }
@@ -278,7 +278,7 @@ ready_flush(const struct raft *node, raft_index *index, raft_term *term)
 	read_index_wake();
 
 	if (ready.written < log_cache_last() || ready.save_vote || ready.truncate_from != 0)
-		write_duties();
+		write_duties(node);
 
 	if (ready.n_deferred > 0)
 	{

@@ -83,6 +83,10 @@
 #define CONNECTION_ASK_MS				50
 #define CONNECTION_ASK_SIZE			(64 * 1024)
 
+/* For fewer bytes, such as those of heartbeats, it is asked less often. */
+#define CONNECTION_IDLE_SIZE			(4 * 1024)
+#define CONNECTION_IDLE_ASK_MS			1000
+
 /* A peer that answers none of the messages on their way for so long is lost. */
 #define CONNECTION_STALL_LIMIT_MS		30000
 
@@ -529,11 +533,21 @@ connection_hand_over(Connection *connection)
 	return length;
 }
 
+/* Return when to ask for an answer.  After an error, only an answer shows that it is over. */
+static int64
+connection_ask_time(const Connection *connection)
+{
+	bool		is_idle = connection->unasked_bytes < CONNECTION_IDLE_SIZE &&
+		connection->status.last_error[0] == '\0' && connection->status.round_trip_us >= 0;
+
+	return connection->asked_at + (is_idle ? CONNECTION_IDLE_ASK_MS : CONNECTION_ASK_MS);
+}
+
 static bool
 connection_ask_is_due(const Connection *connection, int64 now)
 {
 	return connection->unasked_bytes >= CONNECTION_ASK_SIZE ||
-		(connection->unasked_bytes > 0 && now >= connection->asked_at + CONNECTION_ASK_MS);
+		(connection->unasked_bytes > 0 && now >= connection_ask_time(connection));
 }
 
 /* Hand over the queue until it is empty or the socket has had enough. */
@@ -673,7 +687,7 @@ connection_next_tick(const Connection *connection)
 			if (connection->n_in_flight > 0)
 				next = connection->give_up_at;
 			if (connection->unasked_bytes > 0)
-				next = Min(next, connection->asked_at + CONNECTION_ASK_MS);
+				next = Min(next, connection_ask_time(connection));
 			if (connection->wanted)
 				next = Min(next, connection->pause_until);
 			break;

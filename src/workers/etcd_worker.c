@@ -47,7 +47,8 @@
 #undef ENABLE_GSS
 #include "libpq/libpq.h"
 
-#define CHECK_MS	500
+#define CHECK_MS	500				/* while it has ended, or did so recently */
+#define IDLE_MS		10000
 #define RESTART_MS	1000
 #define REMEMBER_MS	60000			/* how long a crash of it is a problem of this node */
 #define STOP_MS		5000			/* it gives its clients a part of this to leave */
@@ -301,6 +302,21 @@ reload_settings(void)
 		send_options();
 }
 
+/* Sleep until the program reports or ends.  The launcher wakes us if the server is stopping. */
+static void
+await_news(void)
+{
+	if (child == 0 || problem_until != 0)
+	{
+		worker_sleep(CHECK_MS);
+		return;
+	}
+	(void) WaitLatchOrSocket(MyLatch,
+							 WL_LATCH_SET | WL_SOCKET_READABLE | WL_TIMEOUT | WL_EXIT_ON_PM_DEATH,
+							 control, IDLE_MS, PG_WAIT_EXTENSION);
+	ResetLatch(MyLatch);
+}
+
 void
 store_etcd_main(Datum arg)
 {
@@ -340,7 +356,7 @@ store_etcd_main(Datum arg)
 			status_clear_problem(WORKER_ETCD);
 		}
 		MemoryContextReset(context);
-		worker_sleep(CHECK_MS);
+		await_news();
 	}
 	status_clear_problem(WORKER_ETCD);
 }

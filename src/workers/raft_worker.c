@@ -66,6 +66,10 @@
 /* A node that was removed has nothing to do; it is woken by its sessions. */
 #define REMOVED_SLEEP_MS	60000
 
+/* An only member sends no heartbeats.  After so long without an event, it sleeps so long. */
+#define LONE_AFTER_MS		1500
+#define LONE_SLEEP_MS		3500
+
 /* The first requests to fetch a copy are ignored: one may be stale after an install. */
 #define COPY_BEATS	3
 
@@ -84,6 +88,7 @@ static struct
 	uint64		applied_index;	/* what the core was told */
 	uint64		applied_term;	/* what proposals_sweep() was told */
 	uint64		leader_commit;	/* the first commit index received from a leader */
+	uint64		active_ms;		/* of the last event other than a timer */
 	uint64		published_ms;
 	uint64		membership_index;	/* of the published one */
 	bool		membership_known;
@@ -146,6 +151,10 @@ step(const LogEntry *entries)
 						   update->violation.expected, update->violation.found)));
 
 	status_publish_lease(raft_lease_until(&worker.node), update->commit_index);
+	if (raft_is_quiet(&worker.node) != pg_atomic_read_u32(&progress->leader_is_quiet))
+		pg_atomic_exchange_u32(&progress->leader_is_quiet, raft_is_quiet(&worker.node));
+	if (worker.event.type != RAFT_TIMER)
+		worker.active_ms = worker.event.now_ms;
 	if (update->append == RAFT_APPEND_RECEIVED)
 		entries += update->append_first - entries[0].index;
 	ready_absorb(update, entries);
@@ -694,6 +703,9 @@ sleep_until_due(void)
 				discovery_deadline(&worker.update, worker.options.election_timeout_ms));
 	uint32		n_wanted = 0;
 
+	if (configuration_current()->n_members == 1 && raft_is_quiet(&worker.node) &&
+		now >= worker.active_ms + LONE_AFTER_MS)
+		due = now + LONE_SLEEP_MS;
 	if (worker.more_records || writes_are_due(now) ||
 		(!worker.refused && log_padding_due(&worker.node, &worker.update, now, NULL) > 0))
 		due = now;

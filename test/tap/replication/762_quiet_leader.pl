@@ -1,0 +1,39 @@
+# An idle leader sleeps through the replies to its heartbeats, but through none that a client needs.
+
+use strict;
+use warnings;
+
+use EtcdCluster;
+use Guards qw(sql await disconnect);
+use StoreCluster;
+use Test::More;
+
+# Sessions relay the messages only if they are encrypted.
+my $cluster = EtcdCluster->new(steady => 1);
+my $leader = $cluster->wait_for_leader;
+my ($follower) = $cluster->others($leader);
+
+# Nothing but the requests below may wake the leader.
+for my $node ($cluster->nodes)
+{
+	$cluster->configure($node, "store.election_timeout = '10min'", "store.etcd_listen = ''",
+		"store.heartbeat_interval = '1min'", "store.request_timeout = '20s'");
+	await($node, 'the end of the endpoint',
+		q{SELECT count(*) = 0 FROM pg_stat_activity WHERE application_name = 'store-etcd'});
+}
+
+# A request that waited for another wakeup would take at least a second, and these would time out.
+my $REPEAT = q{SET statement_timeout = '50s'; SELECT count(%s) FROM generate_series(1, 200) AS n};
+my $put = q{store.put(jsonb_set(%s, '{data,value}', to_jsonb(n::text)))};
+for my $node ($leader, $follower)
+{
+	my $name = $node == $leader ? 'leader' : 'follower';
+
+	is(sql($node, sprintf $REPEAT, 'store.barrier()'), 200, "reads on the $name are confirmed");
+	is(sql($node, sprintf $REPEAT, sprintf $put, StoreCluster::configmap($name, 0)),
+		200, "writes on the $name commit");
+}
+disconnect($_) for $cluster->nodes;
+$cluster->has_no_crashes('no crashes');
+
+done_testing();
