@@ -14,6 +14,9 @@
 
 #include "ipc/node_status.h"
 
+/* A deletion slows down for so long after another write. */
+#define DELETION_NEIGHBOR_MS	5000
+
 typedef enum DeletionPhase
 {
 	DELETION_NONE,

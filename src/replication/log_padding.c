@@ -21,7 +21,7 @@
 /* Writes queue behind so many empty entries at most. */
 #define PADDING_BATCH	256
 
-/* Without a pause between batches, padding would use all CPU time of raft and apply workers. */
+/* While others write, batches pause, or they would use all CPU time of raft and apply workers. */
 #define PADDING_INTERVAL_MS	20
 
 /* What this worker has seen of the pending deletion. */
@@ -32,19 +32,25 @@ static struct
 	uint64		last_ms;
 	uint64		unattended_ms;	/* how long it was DELETION_WANTED */
 	uint64		ready_ms;		/* since when it is prepared; 0: it is not */
+	uint64		last_index;		/* of the log, with the padding so far */
+	uint64		shared_until_ms;	/* until when other writes count as recent */
 	uint64		padded;			/* the last entry of the latest batch */
 	uint64		next_ms;		/* the earliest time for the next one */
 }			seen;
 
 static void
-observe(DeletionStatus status, uint64 now_ms)
+observe(DeletionStatus status, uint64 last_index, uint64 now_ms)
 {
 	if (seen.index != status.index)
 	{
 		memset(&seen, 0, sizeof(seen));
 		seen.index = status.index;
 		seen.first_ms = seen.last_ms = now_ms;
+		seen.last_index = last_index;
 	}
+	if (seen.last_index != last_index)
+		seen.shared_until_ms = now_ms + DELETION_NEIGHBOR_MS;
+	seen.last_index = last_index;
 	if (status.phase == DELETION_WANTED)
 		seen.unattended_ms += now_ms - seen.last_ms;
 	seen.last_ms = now_ms;
@@ -81,7 +87,7 @@ log_padding_due(const struct raft *node, const struct raft_update *update, uint6
 
 	if (status.index <= last || update->state != RAFT_LEADER)
 		return 0;
-	observe(status, Max(now_ms, seen.last_ms));
+	observe(status, last, Max(now_ms, seen.last_ms));
 	if (status.index > last + 1 &&
 		(seen.ready_ms == 0 || waits_for_members(now_ms) || now_ms < seen.next_ms ||
 		 update->commit_index < Min(seen.padded, last)))
@@ -91,8 +97,8 @@ log_padding_due(const struct raft *node, const struct raft_update *update, uint6
 		return n;
 	for (uint32 i = 0; i < n; i++)
 		batch[i] = (LogEntry) {.kind = ENTRY_NOOP};
-	seen.padded = last + n;
-	seen.next_ms = now_ms + PADDING_INTERVAL_MS;
+	seen.padded = seen.last_index = last + n;
+	seen.next_ms = now_ms < seen.shared_until_ms ? now_ms + PADDING_INTERVAL_MS : 0;
 	return n;
 }
 

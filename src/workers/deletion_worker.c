@@ -182,6 +182,19 @@ idle_us(void)
 	return (int64) (INSTR_TIME_GET_MICROSEC(now) - processor_us());
 }
 
+/* Tell whether other clients have written lately. */
+static bool
+has_neighbors(uint64 applied)
+{
+	static uint64 last_applied;
+	static uint64 until_ms;
+
+	if (last_applied != 0 && applied != last_applied)
+		until_ms = monotonic_ms() + DELETION_NEIGHBOR_MS;
+	last_applied = applied;
+	return monotonic_ms() < until_ms;
+}
+
 /*
  * If this process had to wait for a CPU or the disk, then so did other clients' writes: rest.
  * That ends when the log nears the reserved index, where those writes would wait for us.  A lower
@@ -197,7 +210,7 @@ give_way(void)
 	preallocate_wal();
 	if (XactLastRecEnd > GetFlushRecPtr(NULL) + MAX_UNFLUSHED)
 		XLogFlush(XactLastRecEnd);
-	if (idle_before != 0 && applied + MIN_DELETION_GAP / 2 < my_index)
+	if (has_neighbors(applied) && idle_before != 0 && applied + MIN_DELETION_GAP / 2 < my_index)
 		rest_us += (idle_us() - idle_before) * REST_FACTOR;
 	if (rest_us >= 1000)
 	{
