@@ -36,6 +36,7 @@
 #include "storage/tid_cache.h"
 #include "ipc/range_counts.h"
 #include "ipc/recent_changes.h"
+#include "ipc/recent_events.h"
 #include "ipc/read_index.h"
 #include "ipc/request.h"
 #include "cluster/reserved_connections.h"
@@ -67,6 +68,7 @@ static const SharedMemory *const memory[] = {
 	&listeners_memory, &copy_memory, &end_session_memory, &incarnation_memory,
 	&reserved_connections_memory, &resolver_memory, &tid_cache_memory, &range_counts_memory,
 	&lease_clock_memory, &lease_sightings_memory, &token_secret_memory, &endpoint_memory,
+	&recent_events_memory,
 	&recent_changes_memory, &callers_memory, &check_status_memory, &damage_log_memory,
 	&local_commits_memory, &logins_memory, &access_requests_memory
 };
@@ -108,10 +110,7 @@ startup_shmem(void)
 		*part->address = ShmemInitStruct(part->name, size_of(part), &found);
 		if (part->lock != NULL)
 			*part->lock = &GetNamedLWLockTranche(part->name)->lock;
-		if (found)
-			continue;
-		memset(*part->address, 0, size_of(part));
-		if (part->init != NULL)
+		if (!found && part->init != NULL)
 			part->init();
 	}
 	LWLockRelease(AddinShmemInitLock);

@@ -3,8 +3,10 @@
  * shared_memory.h
  *	  What a part of the store says of the shared memory that it needs.
  *
- * src/init.c has the list of all of them, asks the server for the memory, and sets
- * it to zeros, which is what a new atomic variable of 0 consists of, too.
+ * src/init.c has the list of all of them, and asks the server for the memory.  It begins
+ * as zeros, which is what a new atomic variable of 0 consists of, too: the server maps a
+ * new segment at each start, also after a crash, and hands out no part of it twice.
+ * Clearing it would make the kernel allocate the pages that are never used.
  *
  * Copyright (c) 2026, store contributors
  *

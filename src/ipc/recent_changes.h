@@ -3,12 +3,7 @@
  * recent_changes.h
  *	  The latest changes of keys, encoded for watchers.
  *
- * The apply worker holds both values of a change anyway.  Passing them through shared memory
- * spares the change feed a query, two lookups and two decompressions for each event.
- *
- * This is a cache of whole batches.  A reader that does not find the batch that follows its
- * revision reads the history tables, so the writer may forget anything at any time.  It records
- * nothing while there is no reader.
+ * This is a change ring (change_ring.h) for the change feed of store-etcd.
  *
  *-------------------------------------------------------------------------
  */
@@ -36,7 +31,7 @@ extern void recent_changes_discard(void);
 extern void recent_changes_add(int64 after, const KeyValue *kv, const KeyValue *previous);
 
 /* End a batch that has committed.  Watchers must be marked after this, not before. */
-extern void recent_changes_publish(void);
+extern void recent_changes_publish(uint64 epoch);
 
 /*
  * Copy the changes after a revision into a list of RecentChange, which is empty if there are

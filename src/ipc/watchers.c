@@ -33,6 +33,7 @@ typedef struct WatcherSlot
 	pg_atomic_uint64 kinds;		/* 0: no watcher here */
 	pg_atomic_uint64 namespaces;
 	pg_atomic_uint64 known;		/* it knows all up to here */
+	pg_atomic_uint32 is_pausing;	/* it looks at its mark later, without a wakeup */
 
 	/* written by the apply worker, once the watcher has begun */
 	pg_atomic_uint64 mark;
@@ -42,6 +43,7 @@ typedef struct WatcherSlot
 typedef struct WatchersShared
 {
 	pg_atomic_uint32 n_watchers;
+	pg_atomic_uint32 last_marked;
 	WatcherSlot slots[FLEXIBLE_ARRAY_MEMBER];
 } WatchersShared;
 
@@ -80,6 +82,7 @@ watchers_begin(const WatchSet *set)
 	registered = true;
 
 	my_epoch = pg_atomic_read_u64(&progress->epoch);
+	pg_atomic_write_u32(&slot->is_pausing, false);
 	pg_atomic_write_u64(&slot->known, 0);
 	pg_atomic_write_u64(&slot->mark, 0);
 	pg_atomic_write_u64(&slot->quiet, 0);
@@ -99,6 +102,15 @@ uint64
 watchers_mark(void)
 {
 	return pg_atomic_read_u64(&my_slot()->mark);
+}
+
+void
+watchers_pause(uint64 deadline)
+{
+	pg_atomic_write_u32(&my_slot()->is_pausing, true);
+	while (latch_sleep(deadline))
+		ResetLatch(MyLatch);
+	(void) pg_atomic_exchange_u32(&my_slot()->is_pausing, false);
 }
 
 bool
@@ -156,16 +168,29 @@ watchers_mark_all(const WatchSet *changes, uint64 before, uint64 index)
 void
 watchers_wake_marked(uint64 index)
 {
+	uint32		n_marked = 0;
+
+	/* A watcher that ends its pause after our look sees its mark. */
+	pg_memory_barrier();
 	if (pg_atomic_read_u32(&shared->n_watchers) == 0)
 		return;
 	for (int i = 0; i < MaxBackends; i++)
 	{
 		WatcherSlot *slot = &shared->slots[i];
 
-		if (pg_atomic_read_u64(&slot->kinds) != 0 &&
-			pg_atomic_read_u64(&slot->mark) == index)
+		if (pg_atomic_read_u64(&slot->kinds) == 0 || pg_atomic_read_u64(&slot->mark) != index)
+			continue;
+		n_marked++;
+		if (!pg_atomic_read_u32(&slot->is_pausing))
 			SetLatch(&ProcGlobal->allProcs[i].procLatch);
 	}
+	pg_atomic_write_u32(&shared->last_marked, n_marked);
+}
+
+uint32
+watchers_last_marked(void)
+{
+	return pg_atomic_read_u32(&shared->last_marked);
 }
 
 void

@@ -34,6 +34,12 @@ extern void watchers_end(void);
 /* Return the newest index that may concern this watcher; 0: none since it began. */
 extern uint64 watchers_mark(void);
 
+/* Sleep until the deadline, without being woken for changes. */
+extern void watchers_pause(uint64 deadline);
+
+/* Return how many watchers the latest batch with events concerned. */
+extern uint32 watchers_last_marked(void);
+
 /*
  * Sleep until there is a mark above *index, or the store's tables are
  * replaced, and return true; false if the deadline comes first.  *index is what

@@ -150,6 +150,12 @@ worker_enter_epoch(void)
 	my_epoch = pg_atomic_read_u64(&progress->epoch);
 }
 
+uint64
+worker_epoch(void)
+{
+	return my_epoch;
+}
+
 void
 worker_check(void)
 {

@@ -25,6 +25,7 @@ extern void worker_connect(WorkerKind kind, const char *synchronous_commit);
  */
 extern void epoch_begin_at_commit(void);
 extern void worker_enter_epoch(void);
+extern uint64 worker_epoch(void);
 
 /*
  * Serve interrupts, reload the configuration, and end the process if the tables it was

@@ -691,7 +691,7 @@ announce(KeyStore *store, const Datum *before, const Datum *after, const char *k
 		read_row(after, true, &kv);
 	store->changed(&(KeyChange) {
 		kv.key, before ? digest_key(&previous) : 0, after ? digest_key(&kv) : 0,
-		key_growth(&previous, &kv), kind, namespace
+		key_growth(&previous, &kv), kind, namespace, store->entry
 	});
 	recent_changes_add(store->revision, &kv, before ? &previous : NULL);
 }

@@ -57,6 +57,7 @@ typedef struct KeyChange
 	KeyUsage	growth;
 	const char *kind;			/* NULL unless it is an object of an API server */
 	const char *namespace;
+	int64		revision;		/* of its event, if it has one */
 } KeyChange;
 
 /*

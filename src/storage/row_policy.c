@@ -326,6 +326,7 @@ typedef enum Table
 	TABLE_RESOURCES,
 	TABLE_EVENTS,
 	TABLE_EVENTS_ALL,
+	TABLE_STATES,
 	TABLE_KEYS,
 	TABLE_KEY_EVENTS,
 	TABLE_STATE
@@ -336,6 +337,7 @@ static Oid	tables[] = {
 	[TABLE_RESOURCES] = InvalidOid,
 	[TABLE_EVENTS] = InvalidOid,
 	[TABLE_EVENTS_ALL] = InvalidOid,
+	[TABLE_STATES] = InvalidOid,
 	[TABLE_KEYS] = InvalidOid,
 	[TABLE_KEY_EVENTS] = InvalidOid,
 	[TABLE_STATE] = InvalidOid
@@ -348,6 +350,7 @@ find_table(Table table)
 		[TABLE_RESOURCES] = "resources",
 		[TABLE_EVENTS] = "events",
 		[TABLE_EVENTS_ALL] = "events_all",
+		[TABLE_STATES] = "states",
 		[TABLE_KEYS] = "keys",
 		[TABLE_KEY_EVENTS] = "key_events",
 		[TABLE_STATE] = "raft_state"
@@ -804,4 +807,24 @@ policy_may_read_all_events(void)
 	Facts		facts = {0};
 
 	return OidIsValid(table) && may_select(table, &facts);
+}
+
+bool
+policy_states_follow_events(void)
+{
+	Oid			events = find_table(TABLE_EVENTS);
+	Oid			states = find_table(TABLE_STATES);
+	Relation	rel;
+	bool		follows;
+
+	if (!OidIsValid(events) || !OidIsValid(states) || !is_restricted(events) ||
+		pg_class_aclcheck(events, GetUserId(), ACL_SELECT) != ACLCHECK_OK ||
+		pg_class_aclcheck(states, GetUserId(), ACL_SELECT) != ACLCHECK_OK)
+		return false;
+
+	/* Its own policy permits everything; see states_policy.c. */
+	rel = table_open(states, AccessShareLock);
+	follows = rel->rd_rsdesc != NULL && list_length(rel->rd_rsdesc->policies) == 1;
+	table_close(rel, AccessShareLock);
+	return follows;
 }

@@ -83,6 +83,9 @@ extern List *policy_named_scopes(void);
 /* Tell whether this role may read store.events_all, that is, every past state. */
 extern bool policy_may_read_all_events(void);
 
+/* Tell whether it may read store.events, and the previous state of each event that it sees. */
+extern bool policy_states_follow_events(void);
+
 /*
  * Let the policies of store.events hold for store.states, too (states_policy.c); called
  * when the library is loaded.

@@ -25,6 +25,7 @@
 #include "storage/access_store.h"
 #include "storage/auth_store.h"
 #include "storage/cluster_data.h"
+#include "ipc/recent_events.h"
 #include "storage/event_history.h"
 #include "storage/history_jump.h"
 #include "storage/key_identity.h"
@@ -568,6 +569,10 @@ write_event(const Command *command, uint64 index, int32 ordinal,
 		values[EVENTS_PREVIOUS_VERSION] = Int64GetDatum(before->resource_version);
 	}
 	history_add(HISTORY_OF_RESOURCES, values, isnull);
+	recent_events_add(&(WatchEvent) {
+		event_type_name(outcome->event), command->key, (int64) index, outcome->after.object,
+		before != NULL ? before->object : NULL
+	}, ordinal);
 	applied_digests_change(before, outcome);
 	watch_set_add(&machine.changes, command->key.kind, command->key.namespace);
 }
@@ -581,7 +586,13 @@ static void
 note_key_change(const KeyChange *change)
 {
 	if (change->kind != NULL)
+	{
 		watch_set_add(&machine.changes, change->kind, change->namespace);
+		recent_events_add(&(WatchEvent) {
+			.key = {.kind = change->kind, .namespace = change->namespace},
+			.resource_version = change->revision
+		}, 0);
+	}
 	state_digest_change(change->digest_before, change->digest_after);
 	key_quota_note(change->key, change->growth);
 }

@@ -50,6 +50,7 @@
 #include "protocol/peer_message.h"
 #include "miscadmin.h"
 #include "ipc/recent_changes.h"
+#include "ipc/recent_events.h"
 #include "ipc/request.h"
 #include "common/stats.h"
 #include "storage/lmgr.h"
@@ -263,7 +264,9 @@ publish(const WatchSet *changes)
 	bool		new_term = (pg_atomic_read_u64(&progress->applied_term) != worker.applied_term);
 
 	deletion_publish();
-	recent_changes_publish();
+	recent_changes_publish(worker_epoch());
+	recent_events_publish(worker_epoch(), pg_atomic_read_u64(&progress->applied_index),
+						  worker.applied);
 	if (worker.last_event != 0)
 		watchers_mark_all(changes, pg_atomic_read_u64(&progress->applied_index), worker.applied);
 
@@ -374,6 +377,7 @@ apply_reserved_entry(void)
 	worker.applied = worker.last_event = entry->index;
 	worker.applied_term = entry->term;
 	recent_changes_discard();
+	recent_events_discard();
 	publish(&everything);
 	MemoryContextReset(worker.batch_context);
 }
@@ -536,6 +540,7 @@ start_from(const Opening *opening)
 	/* The last one may have ended between its commit and its answers. */
 	deletion_publish();
 	recent_changes_discard();
+	recent_events_discard();
 	watchers_mark_all(&everything, 0, worker.applied);
 
 	/* Did our predecessor get from its last commit to the answers? */
