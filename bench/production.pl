@@ -7,10 +7,12 @@ use FindBin;
 use lib "$FindBin::Bin/perl";
 
 use Carp;
+use Cost qw(cost growth);
 use List::Util qw(max min);
-use Measure qw(report observe measure median table summarize plot);
+use Measure qw(report observe measure median table summarize plot requires);
 use PostgreSQL::Test::Utils;
 use Repair qw(check_cost repair_cost);
+use SqlPath qw(sql_path);
 use Systems qw(slow_down start_systems start_program postmaster processes only_on time_crash
   time_join add_store_server call);
 use Tenants qw(drill);
@@ -27,9 +29,6 @@ sub load_command
 {
 	my ($system, @arguments) = @_;
 
-	return (qw(pgbench -n -M prepared), -T => $slice, @arguments[ 1 .. $#arguments ],
-		$system->{nodes}[-1]->connstr('postgres'))
-	  if $arguments[0] eq 'pgbench';
 	return (
 		'load', "-duration=${slice}s",
 		-tls => $cluster->file(''),
@@ -156,16 +155,6 @@ sub report_latency
 	return;
 }
 
-sub requires
-{
-	my ($workload, $what, $value, $operator, $bound) = @_;
-	my $holds = cmp_ok($value, $operator, $bound, "$workload->{title}: $what");
-
-	report('  %-42s%-22s%8.2f %-2s%7.2f  %s', $workload->{title}, $what, $value, $operator, $bound,
-		$holds ? 'holds' : 'MISSED');
-	return;
-}
-
 sub compare_requests
 {
 	my $count = '-count=' . ($ENV{OBJECTS} // 2000);
@@ -187,25 +176,14 @@ sub loopback
 	return;
 }
 
-# Only members of a store take SQL.
 sub plain
 {
 	my @leases = qw(-kind=leases -count=20000);
-	my @workloads;
 
 	fill($_, @leases) for @systems;
 	create_wal_files();
 	@systems = map { only_on('leader', $_) } @systems;
-	push @workloads, compare("Puts, clients: $_", @leases, "-clients=$_", 'put') for 1, 8, 64;
-	@systems = grep { $_->{name} ne 'etcd' } @systems;
-	for my $case ([ put => 1 ], [ put => 8 ], [ put => 64 ], [ get => 64 ])
-	{
-		my ($function, $clients) = @$case;
-
-		push @workloads, compare("store.$function(), clients: $clients",
-			'pgbench', -f => "bench/sql/$function.store.sql", -c => $clients);
-	}
-	report_summary(@workloads);
+	report_summary(map { compare("Puts, clients: $_", @leases, "-clients=$_", 'put') } 1, 8, 64);
 	return;
 }
 
@@ -278,15 +256,17 @@ sub transaction
 sub time_command
 {
 	my ($title, @arguments) = @_;
+	my (undef, $seconds, $memory) = observe(@arguments);
 
-	report('%-16s%6.1f s, peak %d MB', $title, (observe(@arguments))[ 1, 2 ]);
-	return;
+	report('%-16s%6.1f s, peak %d MB', $title, $seconds, $memory);
+	return $seconds;
 }
 
 sub snapshot
 {
 	my ($system, $count) = @_;
 	my $file = $cluster->file("$system->{name}.snapshot");
+	my $seconds;
 
 	time_command("$system->{name} save", [ processes($system) ], 'etcdctl',
 		"--endpoints=$system->{urls}[0]", $cluster->tls_arguments, qw(snapshot save), $file);
@@ -294,8 +274,8 @@ sub snapshot
 	{
 		my $node = add_store_server('restored');
 
-		time_command('store restore', [ postmaster($node) ], 'psql', $node->connstr('postgres'),
-			-c => "SELECT store.restore_snapshot('$file')");
+		$seconds = time_command('store restore', [ postmaster($node) ], 'psql',
+			$node->connstr('postgres'), -c => "SELECT store.restore_snapshot('$file')");
 		is($node->safe_psql('postgres', 'SELECT count(*) FROM store.objects'),
 			$count, 'all Pods are restored');
 		$node->stop('immediate');
@@ -303,10 +283,11 @@ sub snapshot
 	}
 	else
 	{
-		time_command('etcd restore', [], qw(etcdutl snapshot restore), $file, "--data-dir=$file.d");
+		$seconds = time_command('etcd restore', [], qw(etcdutl snapshot restore), $file,
+			"--data-dir=$file.d");
 	}
 	system_or_bail(qw(rm -rf), $file, "$file.d");
-	return;
+	return { name => $system->{name}, restore => $seconds };
 }
 
 sub join_member
@@ -324,6 +305,7 @@ sub large
 {
 	my $count = $ENV{OBJECTS} // 200_000;
 	my %wanted = map { $_ => 1 } split q{ }, $ENV{BENCH_STEPS};
+	my @crashes;
 
 	for my $system (@systems)
 	{
@@ -332,11 +314,15 @@ sub large
 		# At full size, these also make etcd compact its log, as in a cluster that has run a while.
 		observe([], load_command($system, "-count=$count", '-operations=' . int($count / 20),
 			qw(-any-revision update)));
-		report('%-16s%6.1f s', "$system->{name} crash", time_crash($system)) if $wanted{crash};
+		next if !$wanted{crash};
+		push @crashes, { name => $system->{name}, restart => time_crash($system) };
+		report('%-16s%6.1f s', "$system->{name} crash", $crashes[-1]{restart});
 	}
+	requires_near_etcd('After a crash', restart => 1.5, @crashes) if @crashes;
 	$rounds = $ENV{ROUNDS} // 3;
 	report_summary(compare_lists($count)) if $wanted{list};
-	snapshot($_, $count) for $wanted{snapshot} ? @systems : ();
+	requires_near_etcd('Snapshot', restore => 1.5, map { snapshot($_, $count) } @systems)
+	  if $wanted{snapshot};
 	join_member($_, $count) for $wanted{join} ? @systems : ();
 	return;
 }
@@ -404,9 +390,10 @@ sub leases
 # etcd's figure comes first.
 sub requires_near_etcd
 {
-	my ($title, $what, @runs) = @_;
+	my ($title, $what, $factor, @runs) = @_;
 
-	requires({ title => $title }, "$what / etcd", $runs[-1]{$what} / $runs[0]{$what}, '<=', 2)
+	requires({ title => $title }, "$what / etcd", $runs[-1]{$what} / $runs[0]{$what},
+		'<=', $factor)
 	  if $runs[0]{name} eq 'etcd';
 	return;
 }
@@ -433,7 +420,7 @@ sub deletion
 
 	for my $case (@pods, [ $ENV{BENCH_CASE}, blobs => $count ])
 	{
-		requires_near_etcd("@$case", 'write', map { delete_beside($_, @$case) } @systems);
+		requires_near_etcd("@$case", write => 2, map { delete_beside($_, @$case) } @systems);
 	}
 	return;
 }
@@ -455,7 +442,7 @@ sub resume
 		report("%-5s a neighbor's first event after %.3f s, all 300 watchers after %.3f s",
 			@$run{qw(name event seconds)});
 	}
-	requires_near_etcd('behind 300 stale watchers', 'event',
+	requires_near_etcd('behind 300 stale watchers', event => 2,
 		map { { name => $_->{name}, event => median(@{ $seconds{ $_->{name} } }) } } @systems);
 	return;
 }
@@ -484,6 +471,9 @@ my %cases = (
 	regions => [ \&regions, 3, qw(etcd kine) ],
 	loopback => [ \&loopback, 3, qw(etcd kine) ],
 	plain => [ \&plain, 3, 'etcd' ],
+	sql => [ sub { create_wal_files(); sql_path($cluster, @systems) }, 3, 'plain' ],
+	cost => [ sub { create_wal_files(); cost($cluster, @systems) }, 3, 'etcd' ],
+	growth => [ sub { create_wal_files(); growth($cluster, $store) }, 3 ],
 	kubernetes => [ \&kubernetes, 3, qw(etcd kine) ],
 	transaction => [ \&transaction, 3 ],
 	large => [ \&large, 3, 'etcd' ],

@@ -132,6 +132,8 @@ func main() {
 	flag.Parse()
 	if flag.Arg(0) == "probe" {
 		must(os.Stdout.Write(must(json.Marshal(probe()))))
+	} else if each := followers[flag.Arg(0)]; each != nil {
+		must(os.Stdout.Write(must(json.Marshal(follow(each)))))
 	} else {
 		must(os.Stdout.Write(must(json.Marshal(runWorkload(flag.Arg(0))))))
 	}

@@ -12,9 +12,11 @@ use JSON::PP;
 use List::Util qw(max sum);
 use PostgreSQL::Test::Utils;
 use Systems qw(call family processes);
+use Test::More;
 use Time::HiRes qw(sleep time);
 
-our @EXPORT_OK = qw(report observe measure median table summarize plot read_proc);
+our @EXPORT_OK = qw(report observe measure median table summarize plot read_proc requires
+  device_bytes);
 
 my @COLUMNS = (
 	[ rate => 'per second', '%11.2f' ],
@@ -59,7 +61,7 @@ sub usage
 	my @ticks = map { (split q{ }, s/.*[)]//rx)[ 11 .. 14 ] } read_proc('stat', processes($system));
 
 	return (10_000 * sum(@ticks), device_bytes(),
-		$system->{name} eq 'kine' ? 0 : call($system->{urls}[0], 'maintenance/status')->{raftTerm});
+		$system->{name} =~ /kine|plain/x ? 0 : call($system->{urls}[0], 'maintenance/status')->{raftTerm});
 }
 
 # Run a command.  Return its output, its seconds, and the largest private memory of a process
@@ -143,6 +145,17 @@ sub summarize
 		$summary{$column} = median(map { $_->{$column} } @runs);
 	}
 	return { %summary, name => $runs[0]{name}, elections => sum(map { $_->{elections} } @runs) };
+}
+
+# Report a figure of a workload beside its bound, and fail if it is missed.
+sub requires
+{
+	my ($workload, $what, $value, $operator, $bound) = @_;
+	my $holds = cmp_ok($value, $operator, $bound, "$workload->{title}: $what");
+
+	report('  %-42s%-22s%8.2f %-2s%7.2f  %s', $workload->{title}, $what, $value, $operator, $bound,
+		$holds ? 'holds' : 'MISSED');
+	return;
 }
 
 # Draw a bar chart for each of the first six columns.  A workload has a title and its summaries.

@@ -16,7 +16,7 @@ use PostgreSQL::Test::Utils;
 use Time::HiRes qw(sleep time);
 
 our @EXPORT_OK = qw(slow_down start_systems start_program postmaster processes family call
-  only_on time_crash time_join add_store_server);
+  only_on time_crash time_join add_store_server start_store);
 
 # The test library changes these from their defaults.
 my $settings = "wal_level = replica\n" . ($ENV{BENCH_SETTINGS} // '') . "\n";
@@ -200,6 +200,14 @@ sub start_kine
 	return $kine;
 }
 
+# The primary is last, like a store's leader.
+sub start_plain
+{
+	my (undef, @nodes) = start_quorum();
+
+	return { name => 'plain', nodes => [ reverse @nodes ], urls => [] };
+}
+
 # A follower is first.
 sub start_store
 {
@@ -207,7 +215,8 @@ sub start_store
 	my $conf = sub {
 		my $port = remote_port($_[0]->port);
 
-		return "store.advertise = 'host=127.0.0.1 port=$port dbname=postgres'\n$store_settings";
+		return "store.advertise = 'host=127.0.0.1 port=$port dbname=postgres'\n$store_settings"
+		  . ($name eq 'baseline' ? $ENV{BASELINE_SETTING} // '' : '');
 	};
 	my $members = EtcdCluster->new(%params, conf => $conf, beside => $cluster);
 	my $leader = $members->wait_for_leader;
@@ -221,7 +230,7 @@ sub start_store
 sub start_systems
 {
 	my ($members, @others) = @_;
-	my %start = (etcd => \&start_etcd, kine => \&start_kine);
+	my %start = (etcd => \&start_etcd, kine => \&start_kine, plain => \&start_plain);
 	my @size = (nodes => $ENV{MEMBERS} // $members);
 	my $store = start_store('store', @size);
 	my @systems = map { $start{$_}->() } grep { index($ENV{SYSTEMS} // $_, $_) >= 0 } @others;

@@ -1,0 +1,3 @@
+\set k random(1, 2000)
+SELECT object FROM objects
+WHERE kind = 'ConfigMap' AND namespace = 'bench' AND name = 'key' || :k::int::text;
