@@ -38,12 +38,12 @@ typedef struct WatcherSlot
 	/* written by the apply worker, once the watcher has begun */
 	pg_atomic_uint64 mark;
 	pg_atomic_uint64 quiet;		/* nothing for it between known and this */
+	pg_atomic_uint32 n_marked;	/* watchers that were last marked together with it */
 } WatcherSlot;
 
 typedef struct WatchersShared
 {
 	pg_atomic_uint32 n_watchers;
-	pg_atomic_uint32 last_marked;
 	WatcherSlot slots[FLEXIBLE_ARRAY_MEMBER];
 } WatchersShared;
 
@@ -51,6 +51,9 @@ static WatchersShared *shared = NULL;
 
 /* The epoch in which the watcher of this process began. */
 static uint64 my_epoch;
+
+/* In the apply worker: how many watchers the latest batch concerns. */
+static uint32 n_marked;
 
 const SharedMemory watchers_memory = {
 	.name = "store watchers",
@@ -137,6 +140,8 @@ watchers_sleep(uint64 *index, uint64 deadline)
 void
 watchers_mark_all(const WatchSet *changes, uint64 before, uint64 index)
 {
+	n_marked = 0;
+
 	/* Who begins after this look sees the batch, which has committed. */
 	pg_memory_barrier();
 	if (pg_atomic_read_u32(&shared->n_watchers) == 0)
@@ -161,6 +166,7 @@ watchers_mark_all(const WatchSet *changes, uint64 before, uint64 index)
 			pg_atomic_write_u64(&slot->quiet, before);
 		pg_write_barrier();
 		pg_atomic_write_u64(&slot->mark, index);
+		n_marked++;
 	}
 	pg_write_barrier();
 }
@@ -168,8 +174,6 @@ watchers_mark_all(const WatchSet *changes, uint64 before, uint64 index)
 void
 watchers_wake_marked(uint64 index)
 {
-	uint32		n_marked = 0;
-
 	/* A watcher that ends its pause after our look sees its mark. */
 	pg_memory_barrier();
 	if (pg_atomic_read_u32(&shared->n_watchers) == 0)
@@ -180,17 +184,16 @@ watchers_wake_marked(uint64 index)
 
 		if (pg_atomic_read_u64(&slot->kinds) == 0 || pg_atomic_read_u64(&slot->mark) != index)
 			continue;
-		n_marked++;
+		pg_atomic_write_u32(&slot->n_marked, n_marked);
 		if (!pg_atomic_read_u32(&slot->is_pausing))
 			SetLatch(&ProcGlobal->allProcs[i].procLatch);
 	}
-	pg_atomic_write_u32(&shared->last_marked, n_marked);
 }
 
 uint32
 watchers_last_marked(void)
 {
-	return pg_atomic_read_u32(&shared->last_marked);
+	return pg_atomic_read_u32(&my_slot()->n_marked);
 }
 
 void

@@ -37,7 +37,7 @@ extern uint64 watchers_mark(void);
 /* Sleep until the deadline, without being woken for changes. */
 extern void watchers_pause(uint64 deadline);
 
-/* Return how many watchers the latest batch with events concerned. */
+/* Return how many watchers were concerned by the latest batch that concerned this one. */
 extern uint32 watchers_last_marked(void);
 
 /*
