@@ -155,7 +155,6 @@ look_at(const char *name, Reply *reply)
 static void
 steer(const char *verb, const char *name, Reply *reply)
 {
-	uint64		deadline = monotonic_ms() + 2 * store_election_timeout;
 	QueuedKind	kind = strcmp(verb, VERB_TRANSFER) == 0 ? QUEUED_TRANSFER : QUEUED_REMOVE;
 	MemberRequest request;
 	RequestId	id;
@@ -167,7 +166,7 @@ steer(const char *verb, const char *name, Reply *reply)
 		return;
 	}
 	memset(&request, 0, sizeof(request));
-	request.since_ms = monotonic_ms();
+	request.since_ms = PG_UINT64_MAX;
 	request.only_learner = strcmp(verb, VERB_WITHDRAW) == 0;
 	if (request.only_learner || strcmp(verb, VERB_EVICT) == 0)
 		request.id = strtou64(name, NULL, 10);
@@ -184,7 +183,10 @@ steer(const char *verb, const char *name, Reply *reply)
 		}
 		if (answer.sqlstate != ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE)
 			break;
-		if (monotonic_ms() >= deadline)
+
+		/* The worker has now taken the replies that were queued before, and dated them. */
+		request.since_ms = Min(request.since_ms, monotonic_ms());
+		if (monotonic_ms() >= request.since_ms + 2 * store_election_timeout)
 			request_raise(&answer);
 		cluster_pause();
 	}

@@ -71,7 +71,7 @@ typedef struct AdmitRequest
 /* QUEUED_REMOVE, QUEUED_TRANSFER: which member; TRANSFER: empty for any. */
 typedef struct MemberRequest
 {
-	uint64		since_ms;		/* when it was first asked, by monotonic_ms() */
+	uint64		since_ms;		/* when it was first put off, by monotonic_ms() */
 	uint64		id;				/* REMOVE: if not 0, used instead of the name */
 	bool		only_learner;	/* REMOVE: do nothing if it is a voter */
 	char		name[STORE_NAME_SIZE];

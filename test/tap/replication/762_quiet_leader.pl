@@ -4,14 +4,14 @@ use strict;
 use warnings;
 
 use EtcdCluster;
-use Guards qw(sql await disconnect);
+use Guards qw(sql await disconnect start finish);
 use StoreCluster;
 use Test::More;
 
 # Sessions relay the messages only if they are encrypted.
 my $cluster = EtcdCluster->new(steady => 1);
 my $leader = $cluster->wait_for_leader;
-my ($follower) = $cluster->others($leader);
+my ($follower, $other) = $cluster->others($leader);
 
 # Nothing but the requests below may wake the leader.
 for my $node ($cluster->nodes)
@@ -33,6 +33,26 @@ for my $node ($leader, $follower)
 	is(sql($node, sprintf $REPEAT, sprintf $put, StoreCluster::configmap($name, 0)),
 		200, "writes on the $name commit");
 }
+
+# The follower replies and then fails, while the leader does not run.
+my $WORKER = q{SELECT pid FROM pg_stat_activity WHERE backend_type = 'store raft worker'};
+my ($leader_pid, $follower_pid) = map { sql($_, $WORKER) } $leader, $follower;
+kill 'STOP', $follower_pid;
+my $index = sql($leader,
+	'SELECT resource_version FROM store.put(' . StoreCluster::configmap('last', 0) . ')');
+kill 'STOP', $leader_pid;
+kill 'CONT', $follower_pid;
+await($follower, 'the last entry', "SELECT last_index >= $index FROM store.status");
+kill 'STOP', $follower_pid;
+my $removal = start($leader,
+	"SET statement_timeout = '3s'; SELECT store.remove_member('@{[ $other->name ]}')");
+await($leader, 'the removal', q{SELECT count(*) = 1 FROM pg_stat_activity
+	WHERE query ~ '^SET.*remove_member' AND wait_event_type = 'Extension'});
+kill 'CONT', $leader_pid;
+like(finish($removal), qr/statement\ timeout/x, 'a removal waits for a sign of life');
+is(sql($leader, 'SELECT count(*) FROM store.members'), 3, 'and an earlier reply is none');
+kill 'CONT', $follower_pid;
+
 disconnect($_) for $cluster->nodes;
 $cluster->has_no_crashes('no crashes');
 
