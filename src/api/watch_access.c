@@ -54,7 +54,7 @@ watch_access_begin(void)
 	{
 		known.role = InvalidOid;
 		forget_scopes();
-		known.reads_all = policy_may_read_all_events();
+		known.reads_all = policy_may_read_all_events(true);
 		known.reads_some = policy_states_follow_events();
 		known.as_of = changes;
 		known.role = GetUserId();

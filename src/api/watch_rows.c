@@ -464,7 +464,7 @@ read_history(const WatchRequest *request, uint64 after, WatchReceiver *receiver)
 	statement_enter(&scope);
 	PushActiveSnapshot(GetLatestSnapshot());
 	query = objects_are_wanted(request->origin) ? &object_changes_query :
-		policy_may_read_all_events() ? &changes_query : &judged_query;
+		policy_may_read_all_events(false) ? &changes_query : &judged_query;
 	position = state_machine_position(GetActiveSnapshot());
 	if (position.index < after)
 		ereport(ERROR,

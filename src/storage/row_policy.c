@@ -801,12 +801,22 @@ policy_catalog_changes(void)
 }
 
 bool
-policy_may_read_all_events(void)
+policy_may_read_all_events(bool lasting)
 {
 	Oid			table = find_table(TABLE_EVENTS_ALL);
-	Facts		facts = {0};
+	Facts		facts = {.lasting = lasting};
 
 	return OidIsValid(table) && may_select(table, &facts);
+}
+
+/* Tell whether a policy is like that of store.states as installed: "constant IS NOT NULL". */
+static bool
+is_always_true(const RowSecurityPolicy *policy)
+{
+	const NullTest *test = (const NullTest *) policy->qual;
+
+	return test != NULL && IsA(test, NullTest) && test->nulltesttype == IS_NOT_NULL &&
+		IsA(test->arg, Const) && !((const Const *) test->arg)->constisnull;
 }
 
 bool
@@ -822,9 +832,10 @@ policy_states_follow_events(void)
 		pg_class_aclcheck(states, GetUserId(), ACL_SELECT) != ACLCHECK_OK)
 		return false;
 
-	/* Its own policy permits everything; see states_policy.c. */
+	/* It borrows the policies of store.events; see states_policy.c. */
 	rel = table_open(states, AccessShareLock);
-	follows = rel->rd_rsdesc != NULL && list_length(rel->rd_rsdesc->policies) == 1;
+	follows = rel->rd_rsdesc != NULL && list_length(rel->rd_rsdesc->policies) == 1 &&
+		is_always_true(linitial(rel->rd_rsdesc->policies));
 	table_close(rel, AccessShareLock);
 	return follows;
 }

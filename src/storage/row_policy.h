@@ -80,8 +80,11 @@ extern Access policy_read_access(const Scope *scope);
  */
 extern List *policy_named_scopes(void);
 
-/* Tell whether this role may read store.events_all, that is, every past state. */
-extern bool policy_may_read_all_events(void);
+/*
+ * Tell whether this role may read store.events_all, that is, every past state.  A lasting answer
+ * holds until a catalog changes.
+ */
+extern bool policy_may_read_all_events(bool lasting);
 
 /* Tell whether it may read store.events, and the previous state of each event that it sees. */
 extern bool policy_states_follow_events(void);

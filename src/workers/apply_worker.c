@@ -95,6 +95,7 @@ static struct
 	pg_uuid_t	cluster_id;
 	uint64		node_id;
 	uint64		applied;
+	uint64		published;		/* unlike the shared index, a new epoch does not reset it */
 	uint64		applied_term;
 	RaftLogReader *reader;
 	MemoryContext batch_context;
@@ -265,10 +266,10 @@ publish(const WatchSet *changes)
 
 	deletion_publish();
 	recent_changes_publish(worker_epoch());
-	recent_events_publish(worker_epoch(), pg_atomic_read_u64(&progress->applied_index),
-						  worker.applied);
+	recent_events_publish(worker_epoch(), worker.published, worker.applied);
 	if (worker.last_event != 0)
-		watchers_mark_all(changes, pg_atomic_read_u64(&progress->applied_index), worker.applied);
+		watchers_mark_all(changes, worker.published, worker.applied);
+	worker.published = worker.applied;
 
 	/*
 	 * A client that is answered must find its change counted, too.  That goes
@@ -528,7 +529,7 @@ start_from(const Opening *opening)
 
 	worker.cluster_id = opening->state.cluster_id;
 	worker.node_id = opening->state.node_id;
-	worker.applied = position->index;
+	worker.applied = worker.published = position->index;
 	worker.applied_term = 0;
 	worker.last_event = opening->last_event;
 	worker.registrations = (WatchSet) {0, 0};

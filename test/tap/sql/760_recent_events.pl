@@ -126,11 +126,24 @@ like($as->('scoped', watch($since, $selected)), qr/7001/x, 'the first one gets t
 sql($node, q{SELECT store.grant_read('scoped', '', 'ConfigMap', 'b');
 	SELECT store.revoke_read('scoped', '', 'ConfigMap', 'a')});
 unlike($as->('scoped', watch($since, $selected)), qr/7001/x, 'but not after a revocation');
+
+sql($node, <<'SQL');
+CREATE ROLE auditor;
+SELECT store.grant_read('auditor', '', 'ConfigMap', 'b');
+GRANT SELECT ON store.events_all TO auditor;
+CREATE POLICY on_duty ON store.events_all TO auditor USING (current_setting('app.duty') = 'on');
+SQL
+like($as->('auditor', 'SET app.duty = on;' . watch($since, '')), qr/7001/x,
+	'a policy with a setting permits everything');
+unlike($as->('auditor', 'SET app.duty = off;' . watch($since, '')), qr/7001/x,
+	'until the setting changes');
 $session->quit;
 
 sql($node, 'CREATE POLICY no_past ON store.states AS RESTRICTIVE TO forgetful USING (false)');
 agrees('forgetful', watch($since, $selected), 'a policy on previous states applies');
-sql($node, 'DROP POLICY no_past ON store.states; CREATE ROLE stranger;'
+sql($node, 'DROP POLICY no_past ON store.states; ALTER POLICY as_events ON store.states USING (false)');
+agrees('forgetful', watch($since, $selected), 'and so does a change to the installed one');
+sql($node, 'CREATE ROLE stranger;'
 	  . ' GRANT USAGE ON SCHEMA store TO stranger;'
 	  . ' GRANT EXECUTE ON FUNCTION store.watch_events TO stranger');
 is((StoreCluster::sqlstate($node, 'SET ROLE stranger;' . watch($since, q{, 'Pod'})))[0],
