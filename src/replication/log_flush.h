@@ -12,12 +12,23 @@
  * standby can have the effect without the entry.  Other members are told only
  * of what is durable.  A failed flush is a PANIC, as for any other commit.
  *
+ * A flush rewrites a page of WAL, however little it adds.  So a member that the
+ * quorum is not expected to need lets a later flush take its entries along.  It
+ * flushes them after all if the others do not commit them in the usual time.
+ *
  *-------------------------------------------------------------------------
  */
 #ifndef STORE_LOG_FLUSH_H
 #define STORE_LOG_FLUSH_H
 
 #include "common/store.h"
+
+typedef enum FlushMode
+{
+	FLUSH_LATER,				/* other members are expected to commit the entries */
+	FLUSH_NOW,
+	FLUSH_AND_WAIT
+} FlushMode;
 
 /* Start with a log that is durable up to its last index. */
 extern void log_flush_init(uint64 last_index);
@@ -26,13 +37,16 @@ extern void log_flush_init(uint64 last_index);
  * Commit the current transaction, after which the log ends at last_index.  Waits
  * for the disk if told to, or if there is no flush worker.
  */
-extern void log_flush_commit(uint64 last_index, bool waits);
+extern void log_flush_commit(uint64 last_index, FlushMode mode);
 
 /*
  * Forget the entries from this index on.  The transaction that deletes them must
  * wait for the disk.
  */
 extern void log_flush_truncate(uint64 from);
+
+/* Note the commit index of the log, which decides how long FLUSH_LATER can wait. */
+extern void log_flush_note_committed(uint64 index);
 
 /*
  * Find out what has become durable.  Returns true if a flush has ended since the

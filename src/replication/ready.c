@@ -16,6 +16,7 @@
 #include "access/xlog.h"
 #include "common/clock.h"
 #include "common/pg_prng.h"
+#include "protocol/command.h"
 #include "replication/send_queue.h"
 #include "ipc/node_status.h"
 #include "ipc/read_index.h"
@@ -46,6 +47,7 @@ static struct
 	uint64		term;
 	uint64		vote;
 	enum raft_state state;
+	uint64		leader;
 
 	/* messages that wait for the flush */
 	uint32		n_deferred;
@@ -167,9 +169,11 @@ ready_absorb(const struct raft_update *update, const LogEntry *entries)
 	ready.term = update->term;
 	ready.vote = update->vote;
 	ready.state = update->state;
+	ready.leader = update->leader;
 	if (ready.commit < ready.awaited && update->commit_index >= ready.awaited)
 		ready.commit_ms = monotonic_ms() - ready.awaited_since_ms;
 	ready.commit = update->commit_index;
+	log_flush_note_committed(ready.commit);
 
 	if (update->truncate_from != 0)
 		truncate(update->truncate_from);
@@ -229,6 +233,36 @@ let_apply_go_ahead(uint64 written_before)
 	status_wake(WORKER_APPLY);
 }
 
+/* Tell whether the third of three voters has forwarded an entry.  It commits with the leader. */
+static bool
+is_from_other_follower(const LogEntry *entry)
+{
+	Membership *membership = configuration_current();
+	const Member *origin;
+	RequestId	request;
+
+	if (ready.state != RAFT_FOLLOWER || entry->kind != ENTRY_COMMAND ||
+		membership_n_voters(membership) != 3 ||
+		!command_request(entry->data, entry->length, &request) ||
+		request.origin == this_node.id || request.origin == ready.leader)
+		return false;
+	origin = membership_find(membership, request.origin);
+	return origin != NULL && origin->role == RAFT_VOTER;
+}
+
+static FlushMode
+choose_flush(uint64 written_before)
+{
+	if (ready.save_vote || ready.truncate_from != 0)
+		return FLUSH_AND_WAIT;
+	for (uint64 index = written_before + 1; index <= ready.written; index++)
+	{
+		if (!is_from_other_follower(log_cache_get(index)))
+			return FLUSH_NOW;
+	}
+	return FLUSH_LATER;
+}
+
 /*
  * Do duty 2 in one transaction.  Terms, votes and truncations are rare, and are waited for,
  * so that no later step or flush has to reckon with them.
@@ -250,7 +284,7 @@ write_duties(const struct raft *node)
 	stats_add(STAT_LOG_APPEND_TIME, stats_lap(&start));
 	stats_add(STAT_LOG_ENTRIES, ready.written - written);
 	let_apply_go_ahead(written);
-	log_flush_commit(ready.written, ready.save_vote || ready.truncate_from != 0);
+	log_flush_commit(ready.written, choose_flush(written));
 
 	log_cache_trim(ready.written, raft_needed_index(node));
 	ready.truncate_from = 0;

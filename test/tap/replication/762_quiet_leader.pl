@@ -34,6 +34,15 @@ for my $node ($leader, $follower)
 		200, "writes on the $name commit");
 }
 
+# The other follower does not flush these writes at once.  It must when the leader's disk hangs.
+$cluster->configure($_, "wal_writer_delay = '10s'") for $cluster->nodes;
+my @flushing = split /\n/x, sql($leader, q{SELECT pid FROM pg_stat_activity
+	WHERE backend_type IN ('store flush worker', 'walwriter')});
+kill 'STOP', @flushing;
+is(sql($follower, sprintf $REPEAT, sprintf $put, StoreCluster::configmap('spare', 0)),
+	200, 'the followers commit without the leader');
+kill 'CONT', @flushing;
+
 # The follower replies and then fails, while the leader does not run.
 my $WORKER = q{SELECT pid FROM pg_stat_activity WHERE backend_type = 'store raft worker'};
 my ($leader_pid, $follower_pid) = map { sql($_, $WORKER) } $leader, $follower;
