@@ -15,6 +15,7 @@
 #include "access/xact.h"
 #include "access/xlog.h"
 #include "common/clock.h"
+#include "ipc/read_index.h"
 #include "ipc/worker.h"
 
 /* Further commits count as one with the last of these. */
@@ -73,8 +74,13 @@ request_time(void)
 	due = flush.commits[flush.n_requested].began_ms + MAX_LATER_MS;
 	for (uint32 i = flush.n_requested; i < flush.n_commits; i++)
 	{
-		if (flush.commits[i].last_index > flush.committed)
-			return Min(due, flush.commits[i].began_ms + 2 * flush.took_ms + MESSAGES_MS);
+		if (flush.commits[i].last_index <= flush.committed)
+			continue;
+
+		/* A read can end as soon as our disk has an announced entry; see raft/announce.c. */
+		if (read_index_any())
+			return flush.commits[i].began_ms;
+		return Min(due, flush.commits[i].began_ms + 2 * flush.took_ms + MESSAGES_MS);
 	}
 	return due;
 }
