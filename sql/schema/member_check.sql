@@ -112,7 +112,10 @@ BEGIN ATOMIC
 		FROM item GROUP BY kind, name, value
 	), lack AS (
 		SELECT member, held.* FROM node JOIN held ON id <> ALL (holders)
-		WHERE self OR config IS NOT NULL
+		WHERE (self OR config IS NOT NULL)
+			-- A member lists the attributes of a role only if that has access there.
+			AND (kind <> 'role' OR value ~ '^(policy |store[.])'
+				OR (id, name) IN (SELECT item.id, item.name FROM item))
 	)
 	SELECT 'WARNING', member, kind,
 		format('role "%s" lacks %s on member "%s", unlike on member "%s"', name,

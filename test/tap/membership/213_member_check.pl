@@ -63,6 +63,12 @@ sql($two, q{ALTER ROLE app PASSWORD 'secret'; CREATE ROLE guest IN ROLE app});
 like(findings($one), qr/role "guest" lacks policy write_/, 'role memberships');
 sql($two, 'DROP ROLE guest');
 
+$cluster->sql_everywhere(q{ALTER ROLE reader PASSWORD 'secret'});
+sql($two, q{SELECT store.grant_read('reader')});
+like(findings($one), qr/\A(?:WARNING.*lacks policy read_.*\n?){2}\z/,
+	'a member without the grant is not said to lack the password');
+sql($two, 'DROP OWNED BY reader');
+
 sql($_, "CREATE POLICY own ON store.resources USING (name = '@{[$_->name]}')") for $cluster->nodes;
 like(findings($one), qr/policy own on store.resources differs/, 'conditions of custom policies');
 $cluster->sql_everywhere('DROP POLICY own ON store.resources');
