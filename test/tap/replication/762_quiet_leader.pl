@@ -59,7 +59,7 @@ await($leader, 'the removal', q{SELECT count(*) = 1 FROM pg_stat_activity
 	WHERE query ~ '^SET.*remove_member' AND wait_event_type = 'Extension'});
 kill 'CONT', $leader_pid;
 like(finish($removal), qr/statement\ timeout/x, 'a removal waits for a sign of life');
-is(sql($leader, 'SELECT count(*) FROM store.members'), 3, 'and an earlier reply is none');
+is(sql($leader, 'SELECT max(index) FROM store.raft_log_0'), $index, 'and an earlier reply is none');
 kill 'CONT', $follower_pid;
 
 disconnect($_) for $cluster->nodes;

@@ -139,9 +139,14 @@ unlike($as->('auditor', 'SET app.duty = off;' . watch($since, '')), qr/7001/x,
 	'until the setting changes');
 $session->quit;
 
-sql($node, 'CREATE POLICY no_past ON store.states AS RESTRICTIVE TO forgetful USING (false)');
-agrees('forgetful', watch($since, $selected), 'a policy on previous states applies');
-sql($node, 'DROP POLICY no_past ON store.states; ALTER POLICY as_events ON store.states USING (false)');
+# These sort before and after the installed policy.
+for my $policy (qw(amnesia no_past))
+{
+	sql($node, "CREATE POLICY $policy ON store.states AS RESTRICTIVE TO forgetful USING (false)");
+	agrees('forgetful', watch($since, $selected), "the policy $policy on previous states applies");
+	sql($node, "DROP POLICY $policy ON store.states");
+}
+sql($node, 'ALTER POLICY as_events ON store.states USING (false)');
 agrees('forgetful', watch($since, $selected), 'and so does a change to the installed one');
 sql($node, 'CREATE ROLE stranger;'
 	  . ' GRANT USAGE ON SCHEMA store TO stranger;'

@@ -63,10 +63,16 @@ sql(q{SELECT etcd('KV/Put', array_agg(pb(1, '/' || i)))
 $node->poll_query_until('postgres', 'SELECT count(*) = 0 FROM store.key_events') or die 'no purge';
 sql('VACUUM store.key_events_0');
 
-delete_singly(100, 349);
+delete_singly(100, 499);
 erase_page_of(225);
-sql('VACUUM store.key_events_0');
-delete_singly(350, 499);
+
+# Release 0.3 put later events into the free space.
+sql(<<'SQL');
+VACUUM store.key_events_0;
+SET allow_system_table_mods = on;
+WITH later AS (DELETE FROM store.key_events_0 WHERE key >= '/350' RETURNING *)
+INSERT INTO store.key_events_0 TABLE later;
+SQL
 is(agrees(), 'f', 'an event in the place of a lost one is found');
 repair();
 is(agrees(), 't', 'and repaired');
