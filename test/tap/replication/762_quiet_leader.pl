@@ -52,6 +52,7 @@ my $index = sql($leader,
 kill 'STOP', $leader_pid;
 kill 'CONT', $follower_pid;
 await($follower, 'the last entry', "SELECT last_index >= $index FROM store.status");
+sql($follower, 'CHECKPOINT');
 kill 'STOP', $follower_pid;
 my $removal = start($leader,
 	"SET statement_timeout = '3s'; SELECT store.remove_member('@{[ $other->name ]}')");
