@@ -11,6 +11,10 @@
  * This is only for statements that write nothing else.  There is then nothing to roll back,
  * and no deferred constraint can fail after the store has committed.
  *
+ * A statement that depends on one object only (view_key.c) is first tried without a barrier, which
+ * saves a round trip.  Only a commit proves that its row was current, so an attempt that finds no
+ * row or raises an error is discarded.
+ *
  * Copyright (c) 2026, store contributors
  *
  *-------------------------------------------------------------------------
@@ -18,7 +22,9 @@
 #include "api/view_autocommit.h"
 
 #include "access/xact.h"
+#include "api/api.h"
 #include "api/pending_writes.h"
+#include "api/view_key.h"
 #include "api/view_row.h"
 #include "commands/prepare.h"
 #include "common/clock.h"
@@ -36,6 +42,7 @@
 typedef struct KeptRows
 {
 	DestReceiver pub;
+	DestReceiver *client;
 	Tuplestorestate *tuples;	/* the results, or the rows that RETURNING has read */
 	ProjectionInfo *returning;	/* NULL: the results are final */
 	List	   *inputs;			/* with "returning", the ReturningInputs of each row */
@@ -105,6 +112,14 @@ ends_transaction(void)
 	next = pq_peekbyte();
 	pq_endmsgread();
 	return next == 'S';
+}
+
+bool
+view_autocommit_defers_barrier(const QueryDesc *query)
+{
+	return view_key_plan_is_marked(query->plannedstmt) && !IsTransactionBlock() &&
+		!IsolationUsesXactSnapshot() && !pending_writes_exist() && is_from_client(query) &&
+		ends_transaction();
 }
 
 /* ------------------------------------------------------------------------
@@ -242,32 +257,93 @@ run_attempt(QueryDesc *attempt, KeptRows *kept, ExecutorRun_hook_type run)
 	}
 }
 
+/* Modules such as pg_stat_statements count only the original query. */
+static QueryDesc *
+begin_repetition(const QueryDesc *query, KeptRows *kept)
+{
+	PlannedStmt *plan = memcpy(palloc(sizeof(PlannedStmt)), query->plannedstmt,
+							   sizeof(PlannedStmt));
+	QueryDesc  *attempt = CreateQueryDesc(plan, query->sourceText, GetActiveSnapshot(),
+										  InvalidSnapshot, &kept->pub, query->params,
+										  query->queryEnv, 0);
+
+	plan->queryId = 0;
+	ExecutorStart(attempt, 0);
+	PushActiveSnapshot(attempt->snapshot);
+	return attempt;
+}
+
 static void
 end_repetition(QueryDesc *attempt)
 {
 	ExecutorFinish(attempt);
 	ExecutorEnd(attempt);
+	pfree(attempt->plannedstmt);
 	FreeQueryDesc(attempt);
+	PopActiveSnapshot();
 }
 
-void
-view_autocommit_run(QueryDesc *query, ExecutorRun_hook_type run)
+static void
+report(QueryDesc *query, const QueryDesc *attempt, const KeptRows *kept)
 {
-	MemoryContext caller = MemoryContextSwitchTo(query->estate->es_query_cxt);
-	uint64		deadline = monotonic_ms() + store_request_timeout;
-	DestReceiver *client = query->dest;
-	QueryDesc  *attempt = query;
-	KeptRows   *kept = palloc0(sizeof(KeptRows));
+	query->estate->es_processed = attempt->estate->es_processed;
+	if (query->operation == CMD_SELECT || query->plannedstmt->hasReturning)
+		deliver(kept, attempt, kept->client);
+}
 
-	kept->pub = (DestReceiver) {
-		keep_row, start_keeping, stop_keeping, stop_keeping, DestTuplestore
-	};
-	kept->tuples = tuplestore_begin_heap(false, false, work_mem);
-	query->dest = &kept->pub;
+/* Try without a barrier.  If this returns false, the member is as current as after one. */
+static bool
+try_ahead(QueryDesc *query, KeptRows *kept, ExecutorRun_hook_type run)
+{
+	MemoryContext caller = CurrentMemoryContext;
+	ResourceOwner owner = CurrentResourceOwner;
+	ErrorData  *volatile error = NULL;
+	volatile bool is_proposed = false;
+	volatile bool is_committed = false;
+
+	BeginInternalSubTransaction(NULL);
+	MemoryContextSwitchTo(caller);
+	PG_TRY();
+	{
+		QueryDesc  *attempt = begin_repetition(query, kept);
+
+		run_attempt(attempt, kept, run);
+		is_proposed = pending_writes_exist() && ends_transaction();
+		is_committed = is_proposed && pending_writes_commit(true);
+		if (is_committed)
+			report(query, attempt, kept);
+		end_repetition(attempt);
+	}
+	PG_CATCH();
+	{
+		error = take_error(caller);
+	}
+	PG_END_TRY();
+	if (is_committed && error == NULL)
+		ReleaseCurrentSubTransaction();
+	else
+		RollbackAndReleaseCurrentSubTransaction();
+	MemoryContextSwitchTo(caller);
+	CurrentResourceOwner = owner;
+
+	if (error != NULL && (is_proposed || error->sqlerrcode == ERRCODE_QUERY_CANCELED))
+		ReThrowError(error);
+	if (!is_proposed)
+		(void) api_barrier();
+	return is_committed;
+}
+
+static void
+run_until_committed(QueryDesc *query, QueryDesc *attempt, KeptRows *kept,
+					ExecutorRun_hook_type run, bool may_commit)
+{
+	uint64		deadline = monotonic_ms() + store_request_timeout;
+
 	for (;;)
 	{
 		run_attempt(attempt, kept, run);
-		if (!ends_transaction() || pending_writes_commit(!IsolationUsesXactSnapshot()))
+		if (!may_commit || !ends_transaction() ||
+			pending_writes_commit(!IsolationUsesXactSnapshot()))
 			break;
 		if (monotonic_ms() >= deadline)
 			ereport(ERROR,
@@ -277,19 +353,41 @@ view_autocommit_run(QueryDesc *query, ExecutorRun_hook_type run)
 					 errhint("Write fewer rows in each statement, or write the busy rows separately.")));
 		if (attempt != query)
 			end_repetition(attempt);
-		attempt = CreateQueryDesc(query->plannedstmt, query->sourceText, GetActiveSnapshot(),
-								  InvalidSnapshot, &kept->pub, query->params, query->queryEnv, 0);
-		ExecutorStart(attempt, 0);
-		PopActiveSnapshot();
-		PushActiveSnapshot(attempt->snapshot);
+		attempt = begin_repetition(query, kept);
 	}
-
-	query->dest = client;
-	query->estate->es_processed = attempt->estate->es_processed;
-	if (query->operation == CMD_SELECT || query->plannedstmt->hasReturning)
-		deliver(kept, attempt, client);
+	report(query, attempt, kept);
 	if (attempt != query)
 		end_repetition(attempt);
+}
+
+void
+view_autocommit_run(QueryDesc *query, ExecutorRun_hook_type run, bool may_commit,
+					bool lacks_barrier)
+{
+	MemoryContext caller = MemoryContextSwitchTo(query->estate->es_query_cxt);
+	KeptRows   *kept = palloc0(sizeof(KeptRows));
+	Instrumentation *total = query->totaltime;
+
+	kept->pub = (DestReceiver) {
+		keep_row, start_keeping, stop_keeping, stop_keeping, DestTuplestore
+	};
+	kept->client = query->dest;
+	kept->tuples = tuplestore_begin_heap(false, false, work_mem);
+	query->dest = &kept->pub;
+	query->totaltime = NULL;
+	if (total != NULL)
+		InstrStartNode(total);
+
+	if (lacks_barrier && !may_commit)
+		(void) api_barrier();
+	if (!lacks_barrier || !may_commit || !try_ahead(query, kept, run))
+		run_until_committed(query, lacks_barrier ? begin_repetition(query, kept) : query, kept,
+							run, may_commit);
+
+	if (total != NULL)
+		InstrStopNode(total, query->estate->es_processed);
+	query->totaltime = total;
+	query->dest = kept->client;
 	tuplestore_end(kept->tuples);
 	MemoryContextSwitchTo(caller);
 }

@@ -16,11 +16,15 @@
 /* Tell whether a started query is the client's statement, outside of a transaction block. */
 extern bool view_autocommit_applies(const QueryDesc *query);
 
+/* Tell whether a query may start without a barrier.  view_autocommit_run() must then run it. */
+extern bool view_autocommit_defers_barrier(const QueryDesc *query);
+
 /*
- * Run such a query, which must have no side effects, and commit its writes.
- * The caller pushes the query's snapshot, and pops one afterwards.
+ * Run a query with its snapshot pushed.  If it "may_commit", which requires that this module
+ * applies and that the query has no side effects, also commit its writes.
  */
-extern void view_autocommit_run(QueryDesc *query, ExecutorRun_hook_type run);
+extern void view_autocommit_run(QueryDesc *query, ExecutorRun_hook_type run, bool may_commit,
+								bool lacks_barrier);
 
 /* Tell whether a query is a repetition that view_autocommit_run() has begun. */
 extern bool view_autocommit_is_repeating(const QueryDesc *query);

@@ -14,6 +14,7 @@
  *-------------------------------------------------------------------------
  */
 #include "api/hooks.h"
+#include "api/view_key.h"
 #include "api/view_row.h"
 
 #include "catalog/namespace.h"
@@ -120,7 +121,7 @@ prepare_query(Node *node, void *context)
 	return query_tree_walker(query, prepare_query, context, QTW_IGNORE_JOINALIASES);
 }
 
-/* The parser has locked the view for both clauses, so other queries need not be searched. */
+/* The parser has locked the view for a write or FOR UPDATE, so other queries need not be searched. */
 static Oid
 find_locked_view(const Query *query)
 {
@@ -139,11 +140,16 @@ static PlannedStmt *
 plan_with_view(Query *parse, const char *text, int options, ParamListInfo params)
 {
 	Oid			view = find_locked_view(parse);
+	bool		is_keyed = OidIsValid(view) && view_key_is_named(parse, view);
+	PlannedStmt *plan;
 
 	if (OidIsValid(view))
 		(void) prepare_query((Node *) parse, &view);
-	return (prev_planner_hook ? prev_planner_hook : standard_planner)
+	plan = (prev_planner_hook ? prev_planner_hook : standard_planner)
 		(parse, text, options, params);
+	if (is_keyed)
+		view_key_mark_plan(plan);
+	return plan;
 }
 
 void

@@ -41,6 +41,7 @@ typedef struct ViewStatement
 	EState	   *estate;
 	PlanState  *top;
 	bool		has_side_effects;	/* or might have: it calls a volatile function */
+	bool		lacks_barrier;
 	MemoryContextCallback unlink;
 } ViewStatement;
 
@@ -183,7 +184,7 @@ start_executor(QueryDesc *query, int flags)
 }
 
 static void
-start_statement(QueryDesc *query, int flags)
+start_statement(QueryDesc *query, int flags, bool lacks_barrier)
 {
 	bool		was_counting = is_counting;
 	uint64		n_before = n_volatile_calls;
@@ -207,6 +208,7 @@ start_statement(QueryDesc *query, int flags)
 		.estate = query->estate,
 		.top = query->planstate,
 		.has_side_effects = n_volatile_calls != n_before,
+		.lacks_barrier = lacks_barrier,
 		.unlink = {unlink_statement, statement}
 	};
 	dlist_push_head(&statements, &statement->link);
@@ -217,6 +219,7 @@ static void
 on_executor_start(QueryDesc *query, int flags)
 {
 	uint64		confirmed = 0;
+	bool		lacks_barrier = false;
 
 	/* Writes and FOR UPDATE take at least this lock.  A read-only transaction cannot write. */
 	if ((flags & EXEC_FLAG_EXPLAIN_ONLY) != 0 || XactReadOnly ||
@@ -227,16 +230,18 @@ on_executor_start(QueryDesc *query, int flags)
 		return;
 	}
 
-	/* A repetition follows a conflict with a write that this member has applied. */
+	/* view_autocommit.c decides whether a repetition needs a barrier. */
 	if (!view_autocommit_is_repeating(query))
 	{
 		api_check_member("a write to the store");
-		confirmed = api_barrier();
+		lacks_barrier = view_autocommit_defers_barrier(query);
+		if (!lacks_barrier)
+			confirmed = api_barrier();
 	}
 	if (!IsolationUsesXactSnapshot())
 		view_snapshot_renew(query);
 	PushActiveSnapshot(query->snapshot);
-	start_statement(query, flags);
+	start_statement(query, flags, lacks_barrier);
 	if (IsolationUsesXactSnapshot() && locks_view(query->plannedstmt, AccessShareLock))
 		view_snapshot_check(query, confirmed);
 	PopActiveSnapshot();
@@ -263,15 +268,20 @@ on_executor_run(QueryDesc *query, ScanDirection direction, uint64 count EXECUTE_
 	ExecutorRun_hook_type run =
 		prev_executor_run_hook ? prev_executor_run_hook : standard_ExecutorRun;
 	const ViewStatement *statement = find_statement(query);
+	bool		may_commit;
 
-	if (statement != NULL)
-		PushActiveSnapshot(query->snapshot);
-	if (statement != NULL && !statement->has_side_effects && view_autocommit_applies(query))
-		view_autocommit_run(query, run);
+	if (statement == NULL)
+	{
+		run(query, direction, count EXECUTE_ONCE_ARGUMENT);
+		return;
+	}
+	may_commit = !statement->has_side_effects && view_autocommit_applies(query);
+	PushActiveSnapshot(query->snapshot);
+	if (may_commit || statement->lacks_barrier)
+		view_autocommit_run(query, run, may_commit, statement->lacks_barrier);
 	else
 		run(query, direction, count EXECUTE_ONCE_ARGUMENT);
-	if (statement != NULL)
-		PopActiveSnapshot();
+	PopActiveSnapshot();
 }
 
 /* This completes the CTEs that write. */

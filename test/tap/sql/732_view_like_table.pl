@@ -16,6 +16,7 @@ my $cluster = StoreCluster->new(steady => 1);
 my @nodes = $cluster->nodes;
 my $VIEW = 'store.writable_resources';
 my $KEY = '(api_group, version, kind, namespace, name)';
+my $IN_SHOP = "(api_group, version, kind, namespace) = ('', 'v1', 'Item', 'shop')";
 my $HAS_MERGE = $nodes[0]->pg_version >= 17;    # for views
 my $HAS_OLD_AND_NEW = $nodes[0]->pg_version >= 18;
 my $N = q{(object ->> 'n')::integer};
@@ -60,7 +61,8 @@ sub draw_statement
 {
 	my $values = join ', ',
 	  map { sprintf "(item('%s', %d))", pick('a' .. 'f'), rand 9 } 0 .. rand 2;
-	my $where = pick("name = '" . pick('a' .. 'f') . "'", "$N < " . int(rand 9), "name > 'c'");
+	my $name = "name = '" . pick('a' .. 'f') . "'";
+	my $where = pick($name, "$IN_SHOP AND $name", "$N < " . int(rand 9), "name > 'c'");
 	my $old_n = $N =~ s/object/t.object/rx;
 	my $insert = "INSERT INTO @ AS t (object) VALUES $values";
 	my $upsert = "$insert ON CONFLICT $KEY DO UPDATE SET object =";
