@@ -24,7 +24,8 @@ CREATE FUNCTION item(name text, n integer, api_version text = 'v1') RETURNS json
 CREATE FUNCTION other() RETURNS integer STABLE LANGUAGE plpgsql
 	AS \$\$ BEGIN RETURN (SELECT $N FROM store.resources WHERE name = 'other'); END \$\$;
 CREATE FUNCTION slowly(n integer) RETURNS integer IMMUTABLE LANGUAGE plpgsql
-	AS 'BEGIN PERFORM pg_sleep(2); RETURN n; END';
+	AS \$\$ BEGIN WHILE clock_timestamp() < statement_timestamp() + '2 s' LOOP END LOOP;
+	RETURN n; END \$\$;
 CREATE SEQUENCE calls;
 GRANT ALL ON calls TO app;
 SQL
