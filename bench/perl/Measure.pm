@@ -128,8 +128,9 @@ sub table
 	report("\n%s\n%-10s" . '%11s' x @COLUMNS, $title, '', map { $_->[1] } @COLUMNS) if $title;
 	for my $run (@runs)
 	{
-		report('  %-8s' . join('', map { $_->[2] } @COLUMNS),
-			@$run{ 'name', map { $_->[0] } @COLUMNS });
+		my @figures = map { sprintf $_->[2], $run->{ $_->[0] } } @COLUMNS;
+
+		report('  %-8s%s', $run->{name}, join('', @figures) =~ s/NaN/  -/grx);
 	}
 	return;
 }

@@ -138,11 +138,10 @@ sub sql_path
 		  for map { @{ $_->{nodes} } } grep { $_->{name} ne 'plain' } @systems;
 		push @reads, map { compare(\@systems, "store.get(), leases $lease", 'get', $_) } @CLIENTS;
 	}
-	my $leased = compare(\@systems, "$titles{update}, leases on", 'update', 1);
 
 	report("\nSUMMARY: medians of %d rounds", $ROUNDS);
 	report('  %-42s%-22s%8.2f', $_->{title}, "throughput / $systems[0]{name}", $_->{ratio})
-	  for @{ $rows{put} }, @reads, $leased;
+	  for @{ $rows{put} }, @reads;
 	requires($rows{update}[$_], "throughput / $systems[0]{name}", $rows{update}[$_]{ratio}, '>=',
 		$REQUIRED[$_]) for 0 .. $#CLIENTS;
 	requires($watching, 'watch / listen', $watching->{ratio}, '>=', 0.6);
