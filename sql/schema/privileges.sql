@@ -82,6 +82,7 @@ FROM (VALUES
 	('admin', '0.2', 'EXECUTE ON ROUTINE', 'store.retain, store_internal.retain,
 		store_internal.undelete'),
 	('admin', '0.3', 'EXECUTE ON ROUTINE', 'store.set_quota, store.remove_quota'),
+	('admin', '0.4', 'EXECUTE ON ROUTINE', 'store.purge'),
 
 	('peer', '0.1', 'USAGE ON SCHEMA', 'store, store_internal'),
 	('peer', '0.1', 'SELECT ON', 'store.raft_state, store.raft_resources, store.raft_events,

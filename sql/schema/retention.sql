@@ -131,20 +131,3 @@ COMMENT ON COLUMN store.retention.except_kinds IS 'kinds that a rule for all kin
 COMMENT ON COLUMN store.retention.is_met IS
 	'false if the size limit has deleted history that is within the duration';
 COMMENT ON COLUMN store.retention.unmet_origins IS 'readable origins in which that has happened';
-
--- With row security off, a role that cannot see every row gets an error and not "true".
-CREATE OR REPLACE FUNCTION store.is_purged(revision bigint)
-RETURNS boolean
-LANGUAGE sql VOLATILE STRICT
-SET search_path = pg_catalog, pg_temp
-SET row_security = off
-AS $$
-	SELECT first_index > $1 AND NOT EXISTS (
-		SELECT FROM store.events AS e WHERE e.resource_version <= $1
-		UNION ALL SELECT FROM store.retained_events AS e WHERE e.resource_version <= $1
-		UNION ALL SELECT FROM store.key_events AS e WHERE e.revision <= $1
-		UNION ALL SELECT FROM store.retained_key_events AS e WHERE e.revision <= $1)
-	FROM store.status
-$$;
-COMMENT ON FUNCTION store.is_purged IS
-	'whether the history and Raft log of this member have nothing up to a revision';

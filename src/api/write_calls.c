@@ -45,8 +45,8 @@ static int	n_running = 0;
 
 /* Those that do not return store.result, and whose arguments can come from rows. */
 static const char *const other_writers[] = {
-	"compact", "etcd_call", "lead", "promote", "remove_member", "resign", "retain", "take_lease",
-	"transfer_leadership", "txn"
+	"compact", "etcd_call", "lead", "promote", "purge", "remove_member", "resign", "retain",
+	"take_lease", "transfer_leadership", "txn"
 };
 
 bool

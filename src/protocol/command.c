@@ -190,9 +190,11 @@ check_shape(const CommandHeader *header)
 }
 
 static const char *
-check_key(const ResourceKey *key, int op)
+check_key(const ResourceKey *key, int op, int version)
 {
 	const char *const parts[] = KEY_STRINGS(key);
+	bool		names_kind = op == COMMAND_COMPACT && version >= PURGE_KIND_VERSION &&
+		key->kind[0] != '\0';
 
 	for (int i = 0; i < KEY_PARTS; i++)
 	{
@@ -201,7 +203,7 @@ check_key(const ResourceKey *key, int op)
 		if (parts[i] == NULL)
 			continue;
 		length = strlen(parts[i]);
-		if (!has_key(op) && length != 0)
+		if (!has_key(op) && length != 0 && !(names_kind && (i == KEY_KIND || i == KEY_NAME)))
 			return "unexpected key in command";
 		if (has_key(op) && length == 0 && i != KEY_API_GROUP)
 			return "empty name in command";
@@ -324,7 +326,7 @@ command_encode(StringInfo buf, const Command *command)
 		problem = check_shape(&header);
 	}
 	if (problem == NULL)
-		problem = check_key(&command->key, command->op);
+		problem = check_key(&command->key, command->op, command->version);
 	if (problem == NULL && command->manager)
 		problem = check_text(command->manager);
 	if (problem == NULL && command->subresource)
@@ -674,7 +676,7 @@ decode(const char *data, Size length, Command *command)
 		command->key.namespace = parts[KEY_NAMESPACE];
 	command->key.name = parts[KEY_NAME];
 
-	problem = check_key(&command->key, command->op);
+	problem = check_key(&command->key, command->op, command->version);
 	if (problem == NULL)
 		problem = take_manager(&header, &position, end, command);
 	if (problem)

@@ -164,6 +164,9 @@ typedef struct TxnParts
 /* Since this version, an operation can be an update.  It is the only way to just clear a TTL. */
 #define TXN_UPDATE_VERSION	4
 
+/* From this version on, a COMPACT can name a kind, and an origin as key.name; see retention.h. */
+#define PURGE_KIND_VERSION	4
+
 typedef struct Command
 {
 	uint8		version;		/* the cluster's, when it was proposed */

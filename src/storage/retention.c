@@ -10,13 +10,14 @@
 #include "storage/retention.h"
 
 #include "common/release.h"
+#include "nodes/value.h"
 #include "resource/scope.h"
 #include "storage/cluster_data.h"
 #include "utils/snapmgr.h"
 
 #define PURGE_SECTION	"history.purged"
 
-/* What a compaction should copy; a revision is never split. */
+/* What a compaction should copy; a revision is never split.  Part of the rules of version 4. */
 #define STEP_BYTES		(INT64CONST(4) << 20)
 
 typedef struct Compaction
@@ -129,16 +130,16 @@ retention_is_complete(Snapshot snapshot, RowCallback on_row, void *arg)
 }
 
 bool
-retention_holds_upto(uint64 revision)
+retention_awaits_deletion(Snapshot snapshot, uint64 revision)
 {
-	List	   *accounts = all_accounts(ledgers_read(SnapshotSelf));
+	List	   *accounts = all_accounts(ledgers_read(snapshot));
 	ListCell   *cell;
 
 	foreach(cell, accounts)
 	{
 		const RetainedRange *range = &((Account *) lfirst(cell))->range;
 
-		if (range->n_bytes > 0 && range->oldest <= revision)
+		if (range->n_bytes > 0 && range->oldest <= Min(revision, range->start.floor))
 			return true;
 	}
 	return false;
@@ -425,7 +426,49 @@ settle(Compaction *compaction, const Ledger *ledger)
 		ledger_write(ledger);
 }
 
-void
+/* Release the rows of a kind from a ledger for all kinds, and make it an exception. */
+static void
+except_kind(Compaction *compaction, Ledger *ledger, const char *kind)
+{
+	EventCursor event;
+
+	event_cursor_open_retained(&event, SnapshotSelf, 0, kind, ledger->scope.origin);
+	while (event_cursor_next(&event))
+	{
+		Account    *account = holder_of(ledger, &event);
+
+		if (account == NULL)
+			continue;
+		if (count_holders(compaction->ledgers, &event) == 1)
+			event_cursor_delete(&event);
+		account->range.n_bytes -= event_cursor_size(&event);
+	}
+	event_cursor_close(&event);
+	ledger->scope.except_kinds = lappend(ledger->scope.except_kinds, makeString(pstrdup(kind)));
+}
+
+/* Discard a kind's retained events, at least in one origin; NULL means in all. */
+static void
+discard_kind(Compaction *compaction, const char *kind, const char *origin)
+{
+	HistoryStart here = retention_start_at(compaction->floor, compaction->floor, compaction->now);
+	ListCell   *cell;
+
+	foreach(cell, compaction->ledgers)
+	{
+		Ledger	   *ledger = lfirst(cell);
+		List	   *accounts = origin ? list_make1(ledger_account(ledger, origin)) : ledger->accounts;
+
+		if (!retention_scope_covers(&ledger->scope, kind, origin ? origin : ledger->scope.origin))
+			continue;
+		if (ledger->scope.kind == NULL)
+			except_kind(compaction, ledger, kind);
+		else if (accounts_bytes(accounts) > 0)
+			raise_starts(accounts, here);
+	}
+}
+
+uint64
 retention_compact(const Command *command, uint64 floor)
 {
 	Compaction	compaction = {
@@ -434,11 +477,16 @@ retention_compact(const Command *command, uint64 floor)
 		.now = command->time,
 		.budget = RETENTION_TRIM_BYTES
 	};
-	bool		purges = command->version >= 2 && command->reason != REASON_GARBAGE_COLLECTOR;
+	bool		names_kind = command->key.kind[0] != '\0';
+	bool		purges = names_kind ? compaction.revision <= floor :
+		command->version >= 2 && command->reason != REASON_GARBAGE_COLLECTOR;
 	ListCell   *cell;
 
 	history_flush(HISTORY_OF_RESOURCES);
 	history_flush(HISTORY_OF_KEYS);
+	if (names_kind)
+		compaction.revision = retention_step(retention_rules(SnapshotSelf), floor,
+											 Max(compaction.revision, floor));
 	if (purges && compaction.revision > retention_purged(SnapshotSelf).floor)
 	{
 		HistoryStart purged = retention_start_at(compaction.revision, floor, command->time);
@@ -451,18 +499,22 @@ retention_compact(const Command *command, uint64 floor)
 	if (command->version < 3 && !ledgers_exist())
 	{
 		retention_compact_v2(command, floor, purges);
-		return;
+		return compaction.revision;
 	}
 	compaction.rules = retention_rules(SnapshotSelf);
 	compaction.ledgers = ledgers_read(SnapshotSelf);
 	if (compaction.rules == NIL && compaction.ledgers == NIL)
-		return;
+		return compaction.revision;
+	if (purges && names_kind)
+		discard_kind(&compaction, command->key.kind,
+					 command->key.name[0] != '\0' ? command->key.name : NULL);
 	follow_rules(&compaction);
-	if (purges)
+	if (!purges)
+		copy_events(&compaction);
+	else if (!names_kind)
 		raise_starts(all_accounts(compaction.ledgers),
 					 retention_start_at(compaction.revision, floor, command->time));
-	else
-		copy_events(&compaction);
 	foreach(cell, compaction.ledgers)
 		settle(&compaction, lfirst(cell));
+	return compaction.revision;
 }

@@ -24,11 +24,11 @@
 /* Deleted by a compaction, beyond what it adds.  Part of the rules since command version 2. */
 #define RETENTION_TRIM_BYTES	(INT64CONST(8) << 20)
 
-/* Return the highest revision given to store.compact(); its floor is 0 if there is none. */
+/* Return the highest revision given to a purge; its floor is 0 if there is none. */
 extern HistoryStart retention_purged(Snapshot snapshot);
 
-/* Tell whether retained rows at or below a revision may still exist. */
-extern bool retention_holds_upto(uint64 revision);
+/* Tell whether discarded rows at or below a revision may still exist. */
+extern bool retention_awaits_deletion(Snapshot snapshot, uint64 revision);
 
 /* Tell whether a compaction at this time would delete something. */
 extern bool retention_is_due(List *rules, List *ledgers, TimestampTz now);
@@ -36,8 +36,12 @@ extern bool retention_is_due(List *rules, List *ledgers, TimestampTz now);
 /* Return how far one compaction should go towards "wanted", so that copying is brief. */
 extern uint64 retention_step(List *rules, uint64 floor, uint64 wanted);
 
-/* Apply a compaction, before the floor moves.  Resources must have been flushed. */
-extern void retention_compact(const Command *command, uint64 floor);
+/*
+ * Apply a compaction, before the floor moves, and return how far it goes.  Resources must have
+ * been flushed.  A command that names a kind retains events as the leader's do, for one step.
+ * Once the floor has reached its revision, it discards the retained events of that kind.
+ */
+extern uint64 retention_compact(const Command *command, uint64 floor);
 
 /* Its part for command versions 1 and 2 (retention_v2.c), and what that shares. */
 extern void retention_compact_v2(const Command *command, uint64 floor, bool purges);

@@ -8,9 +8,10 @@
  * an event is stored once, charged to every ledger that covers it, and deleted when no account
  * holds it.  So the history of a kind in an origin is complete as far back as accounts adjoin.
  *
- * The scope of a ledger never changes.  When a rule's exceptions do, its ledger ends and another
- * begins, and the old one expires under the rule's limits.  The records of command version 2,
- * which do not tell origins apart, end in the same way.  Thus no command has to recount rows.
+ * When a rule's exceptions change, its ledger ends and another begins, and the old one expires
+ * under the rule's limits.  The records of command version 2, which do not tell origins apart, end
+ * in the same way.  Thus no command has to recount rows.  Only the purge of a kind changes the
+ * scope of a ledger, and it visits that kind's rows anyway.
  *
  * Clients can invent origins, so only MAX_OWN_ACCOUNTS get an account of their own.  The others
  * share the first account.  Accounts come and go only while that one is empty, so that no row

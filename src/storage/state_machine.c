@@ -741,7 +741,7 @@ compact(const Command *command, uint64 index, Outcome *outcome)
 	outcome->op = OUTCOME_NOOP;
 	if (machine.resources != NULL)
 		table_writer_flush(machine.resources);
-	retention_compact(command, floor_index);
+	revision = retention_compact(command, floor_index);
 	if (Min(revision, key_revision) > floor_index)
 		key_tombstones_add(command->version, (int64) Min(key_floor, floor_index), (int64) revision);
 	if (revision > floor_index)

@@ -96,7 +96,8 @@ purge_tend(void)
 	worker_check();
 	if (history_purge(revision))
 		pause_ms = PAUSE_MS;
-	else if (!state_copy_discard() || retention_holds_upto(revision) || !forget_samples())
+	else if (!state_copy_discard() || retention_awaits_deletion(SnapshotSelf, revision) ||
+			 !forget_samples())
 		pause_ms = RETRY_MS;
 	worker_commit();
 	due_ms = pause_ms == 0 ? 0 : monotonic_ms() + pause_ms;

@@ -249,6 +249,7 @@ my @calls = (
 	q{SELECT store_internal.restore_snapshot('none', true, 0)},
 	'SELECT store_internal.advance_revisions(-1)',
 	'SELECT store.barrier(), store.wait_for(2), store.compact(2)',
+	q{SELECT store.purge('None'), store_internal.has_purged(1)},
 	q{SELECT store.grant_read('owner'), store.grant_write('owner', 'apps', 'Deployment', ''),
 		store.grant_read('owner', kind => 'Pod', origin => '/registry/'),
 		store.grant_admin('owner'), store.grant_peer('owner', 3),

@@ -1,5 +1,5 @@
 # Retention by kind for both origins: answers across compaction, row security, storectl, limits,
-# member replacement, and the purge after store.compact().  SEED varies the workload.
+# member replacement, and store.purge() and store.compact().  SEED varies the workload.
 
 use strict;
 use warnings;
@@ -240,10 +240,52 @@ set_default_retention(3600);
 
 # Values are sampled before ALTER EXTENSION UPDATE, or if a superuser asks for it.
 sql('ALTER TABLE store.resources ALTER object SET STATISTICS -1');
-sql(q{SELECT store.put(object('Secret', 'shop', 's', '{"v": "canary"}')); ANALYZE store.resources;
-	SELECT store.delete('Secret', 's', 'shop'), put('/r/secrets/shop/k', 'k8s:enc:x')});
+
+sub leak
+{
+	return sql(q{SELECT store.put(object('Secret', 'shop', 's', '{"v": "canary"}')),
+			put('/r/secrets/shop/k', object('Secret', 'shop', 'k', '{"v": "canary"}'));
+		ANALYZE store.resources;
+		SELECT store.delete('Secret', 's', 'shop'), put('/r/secrets/shop/k', 'k8s:enc:x')});
+}
+
+sub await_purge
+{
+	my ($revision) = @_;
+
+	for my $member ($cluster->nodes)
+	{
+		ok($member->poll_query_until('postgres', "SELECT store.is_purged($revision)"), 'it ends');
+		unlike($member->safe_psql('postgres', $LEAKS), qr/events|raft_log/x, 'with the last row');
+		ok($member->poll_query_until('postgres', "SELECT ($LEAKS) IS NULL"),
+			'no table has an old value on ' . $member->name);
+	}
+	return;
+}
+
+# The purge of one kind takes several steps, because it retains over 4 MB of another.
+sql(q{SELECT store.retain(NULL, '1 day', origin => 'sql'), store.retain('Secret', '1 day')});
+my $before_purge = sql(q{SELECT max(resource_version) FROM generate_series(1, 9) AS n,
+	store.put(object('Bulk', 'shop', 'b', jsonb_build_object('v', repeat(n::text, 900000))))});
+sql(q{SELECT store.delete('Bulk', 'b', 'shop')});
+leak();
 like(sql($LEAKS), qr/^events_\d .*key_events_\d pg_statistic raft_log.*retained_key_events/,
 	'old values are in many tables');
+raises(q{SET ROLE writer; SELECT store.purge('Secret')}, '42501');
+raises("SELECT store.purge($_)", '22023') for q{''}, q{'Secret', ''};
+$other->stop('immediate');
+my $of_kind = sql(q{SET ROLE operator; SELECT store.purge('Secret')});
+is(sql("SELECT store.is_purged($of_kind)"), 'f', 'the purge of a kind is not finished at once');
+raises("SELECT * FROM store.objects_at($before_purge, 'Secret', 'sql')", 'RS410');
+$other->start;
+await_purge($of_kind);
+is($_->safe_psql('postgres',
+		"SELECT left(object ->> 'v', 1) FROM store.objects_at($before_purge, 'Bulk', 'sql')"),
+	9, 'other kinds keep their history on ' . $_->name) for $cluster->nodes;
+like(($node->psql('postgres', q{SELECT store.purge('secret')}))[2],
+	qr/WARNING:.*no[ ]kind[ ]"secret"/x, 'a misspelled kind causes a warning');
+
+leak();
 $other->stop('immediate');
 my $purged = sql('SELECT store.compact(store.barrier())');
 is(sql("SELECT store.is_purged($purged)"), 'f', 'the purge is not finished at once');
@@ -251,13 +293,7 @@ my $idle = sql('SELECT now()');
 raises("SELECT * FROM store.objects_at('$exposed', 'Secret')", 'RS410');
 sql(q{SELECT store.put(object('Secret', 'shop', 'later'))});
 $other->start;
-for my $member ($cluster->nodes)
-{
-	$member->poll_query_until('postgres', "SELECT store.is_purged($purged)");
-	unlike($member->safe_psql('postgres', $LEAKS), qr/events|raft_log/x, 'until its rows are gone');
-	ok($member->poll_query_until('postgres', "SELECT ($LEAKS) IS NULL"),
-		'no table has an old value on ' . $member->name);
-}
+await_purge($purged);
 is(sql("SELECT name FROM store.changes('$idle')"), 'later', 'later changes remain');
 sql(q{CREATE ROLE curious; SELECT store.grant_monitor('curious'), store.grant_read('curious');
 	GRANT EXECUTE ON FUNCTION store.is_purged TO curious});

@@ -37,11 +37,32 @@ sub covers
 	  && (any { $rule->{origin} eq $_ } '', $origin) && !any { $_ eq $kind } @{ $rule->{except} };
 }
 
+# Tell whether store.purge() has since named a kind, in one of some origins or in all.
+sub is_purged
+{
+	my ($round, $kind, @origins) = @_;
+
+	return any { $round->{purged}{"$kind $_"} } '', @origins;
+}
+
+# Under a rule for all kinds in each origin, a purge extends to all origins.
 sub guarantees
 {
 	my ($round, $kind, $origin) = @_;
 
-	return any { covers($_, $kind, $origin) && !$_->{fate}{tight} } @{ $round->{rules} };
+	return any {
+		covers($_, $kind, $origin) && !$_->{fate}{tight} && !is_purged($round, $kind,
+			"$_->{kind}$_->{origin}" eq '' || $origin eq '/unnamed' ? @ORIGINS : $origin)
+	} @{ $round->{rules} };
+}
+
+sub purge_kind
+{
+	my ($kind, $origin) = @_;
+
+	$_->{purged}{"$kind $origin"} = 1 for @rounds;
+	return sql($leader,
+		"SET client_min_messages = error; SELECT store.purge('$kind', " . literal($origin) . ')');
 }
 
 sub change_rule
@@ -148,7 +169,7 @@ sub check_rows
 	for my $event (@events)
 	{
 		my @what = @$event{qw(kind origin)};
-		my $may = $event->{revision} > $purged
+		my $may = $event->{revision} > $purged && !is_purged($event->{round}, @what)
 		  && any { covers($_, @what) } @{ $event->{round}{rules} };
 
 		push @wrong, $event->{revision}
@@ -183,6 +204,7 @@ for my $number (1 .. $ENV{ROUNDS} // 10)
 		$purged = pick(@events)->{revision};
 		sql($leader, "SELECT store.compact($purged)");
 	}
+	purge_kind(pick('Ant', @KINDS), pick('', @ORIGINS)) if $number % 3 == 0;
 	push @rounds, { rules => [ values %rules ], start => sql($leader, 'SELECT store.barrier()') };
 	write_one($rounds[-1]) for 1 .. 15;
 	await($follower, 'compaction',

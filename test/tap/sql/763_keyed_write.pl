@@ -139,6 +139,9 @@ $cluster->wait_all_writable;
 run('SET store.request_timeout = 300');
 kill 'STOP', $apply;
 is(run(update("$N + 1", key('d'))), 'RS500', 'an unknown outcome is reported');
+is( $follower->safe_psql('postgres',
+		"SELECT requests FROM store.stat_requests WHERE kind = 'txn' AND outcome = 'unknown'"),
+	1, 'after one proposal');
 kill 'CONT', $apply;
 run('RESET store.request_timeout; SELECT store.barrier()');
 is(run("SELECT $N FROM $VIEW WHERE name = 'd'"), 'SELECT 1 3', 'and the write happens once');
