@@ -286,7 +286,7 @@ end_repetition(QueryDesc *attempt)
 static void
 report(QueryDesc *query, const QueryDesc *attempt, const KeptRows *kept)
 {
-	query->estate->es_processed = attempt->estate->es_processed;
+	set_rows_processed(query->estate, attempt->estate->es_processed);
 	if (query->operation == CMD_SELECT || query->plannedstmt->hasReturning)
 		deliver(kept, attempt, kept->client);
 }

@@ -242,6 +242,16 @@ expanded_view(const RangeTblEntry *entry)
 	return entry->relid;
 }
 
+/* Since PostgreSQL 16, pg_stat_statements reads a second counter, which adds up all fetches. */
+static inline void
+set_rows_processed(EState *estate, uint64 n_rows)
+{
+	estate->es_processed = n_rows;
+#if PG_VERSION_NUM >= 160000
+	estate->es_total_processed = n_rows;
+#endif
+}
+
 /*
  * Since 16, PG_FUNCTION_INFO_V1 exports the function, not just its record; we
  * compile with hidden visibility, so that nothing else leaves the library.
