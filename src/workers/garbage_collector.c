@@ -12,6 +12,8 @@
  * was adopted in the meantime stays.  It asks again until there is nothing to do: what gets
  * lost is proposed anew.  A new leader knows of no suspects, and goes through the table once.
  *
+ * The leader keeps the history that it may still need for this; see garbage_settled_upto().
+ *
  * Only so much is looked at and proposed at once, so others' writes do not wait for long.
  *
  * Copyright (c) 2026, store contributors
@@ -54,12 +56,19 @@
 #define AGAIN_MS	50
 #define PAUSES		4
 
+/* A collector that gets nowhere for so long no longer holds the history back. */
+#define MAX_HOLD_MS	600000
+
 static Datum suspects = (Datum) 0;	/* text[]; 0: none */
 static int	first_suspect = 1;	/* that has not been looked at */
 static int	n_together = 64;	/* are looked at next */
 static int64 next_page = 0;		/* all before it has been looked at; -1: all */
 static int	next_row = 0;		/* in it */
 static uint64 not_before_ms = 0;
+
+static uint64 taken_index = 0;	/* was applied when suspects were last taken */
+static uint64 settled_index = 0;	/* no deletion up to it is needed any more */
+static uint64 behind_since_ms = 0;	/* when work on later ones began; 0: it has not */
 
 /*
  * The applied index when this process first saw protocol version 2; -1 until then.  Earlier
@@ -85,6 +94,19 @@ keep_suspects(Datum array)
 												  VARSIZE_ANY(DatumGetPointer(array))));
 	memcpy(DatumGetPointer(suspects), DatumGetPointer(array),
 		   VARSIZE_ANY(DatumGetPointer(array)));
+}
+
+static bool
+is_idle(void)
+{
+	return suspects == (Datum) 0 && !suspects_any() && next_page < 0;
+}
+
+static void
+settle(uint64 index)
+{
+	settled_index = index;
+	behind_since_ms = 0;
 }
 
 /* Begin with the first page of the table. */
@@ -183,15 +205,18 @@ look_at_suspects(void)
 		forget_suspects();
 }
 
-/* Take new suspects, or else go on through the table. */
+/* Take new suspects, or go on through the table.  If both wait, they take turns. */
 static void
 find_suspects(void)
 {
+	static bool took_suspects = false;
 	bool		complete;
 
-	if (suspects_any())
+	took_suspects = suspects_any() && !(took_suspects && next_page >= 0);
+	if (took_suspects)
 	{
 		keep_suspects(PointerGetDatum(suspects_take(&complete)));
+		taken_index = pg_atomic_read_u64(&progress->applied_index);
 		if (!complete)
 			read_all_pages();
 	}
@@ -211,11 +236,15 @@ garbage_tend(void)
 		suspects_forget();
 		forget_suspects();
 		read_all_pages();
+		settle(0);
 		return;
 	}
-	if (now_ms < not_before_ms ||
-		(suspects == (Datum) 0 && !suspects_any() && next_page < 0))
+	if (is_idle())
+		settle(pg_atomic_read_u64(&progress->applied_index));
+	if (now_ms < not_before_ms || is_idle())
 		return;
+	if (behind_since_ms == 0)
+		behind_since_ms = now_ms;
 
 	worker_begin("looking for what depended on objects that are gone");
 	SPI_connect();
@@ -225,6 +254,8 @@ garbage_tend(void)
 		look_at_suspects();
 	SPI_finish();
 	worker_commit();
+	if (suspects == (Datum) 0 && next_page < 0)
+		settle(Max(settled_index, taken_index));
 
 	not_before_ms = monotonic_ms() + Max(PAUSES * (monotonic_ms() - now_ms),
 										 suspects != (Datum) 0 ? AGAIN_MS : PAUSE_MS);
@@ -235,7 +266,16 @@ garbage_sleep_ms(void)
 {
 	uint64		now_ms = monotonic_ms();
 
-	if (!status_is_leader() || (suspects == (Datum) 0 && !suspects_any() && next_page < 0))
+	if (!status_is_leader() || is_idle())
 		return -1;
 	return not_before_ms > now_ms ? (long) (not_before_ms - now_ms) : 1;
+}
+
+uint64
+garbage_settled_upto(uint64 index)
+{
+	if (!status_is_leader() || is_idle() ||
+		(behind_since_ms != 0 && monotonic_ms() - behind_since_ms > MAX_HOLD_MS))
+		return index;
+	return Min(index, settled_index);
 }

@@ -301,7 +301,7 @@ look_at_history(uint64 floor)
 	retains_kinds = rules != NIL || ledgers != NIL;
 	is_due = retention_is_due(rules, ledgers, now);
 	if (leads && has_history())
-		wanted = history_wanted_floor(floor, now);
+		wanted = Max(floor, garbage_settled_upto(history_wanted_floor(floor, now)));
 	step = retention_step(rules, floor, wanted);
 
 	/* This may be the last transaction before a long sleep. */
@@ -338,7 +338,7 @@ tend_history(bool active)
 			lock_conflict_stop_users(held);
 		worker_commit();
 	}
-	history_tended_floor = floor;
+	history_tended_floor = garbage_settled_upto(floor);
 	look_at_history(floor);
 }
 

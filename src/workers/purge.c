@@ -21,6 +21,7 @@
 #include "storage/table_writer.h"
 #include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
+#include "workers/garbage_collector.h"
 
 /* Between two batches of deletions, and before trying again for a lock. */
 #define PAUSE_MS	20
@@ -94,7 +95,9 @@ purge_tend(void)
 	/* As for a batch: wait until a Raft snapshot is installed, which ends this worker. */
 	LockRelationOid(table_oid("resources"), RowExclusiveLock);
 	worker_check();
-	if (history_purge(revision))
+	if (garbage_settled_upto(revision) < revision)
+		pause_ms = RETRY_MS;
+	else if (history_purge(revision))
 		pause_ms = PAUSE_MS;
 	else if (!state_copy_discard() || retention_awaits_deletion(SnapshotSelf, revision) ||
 			 !forget_samples())
