@@ -33,6 +33,7 @@ typedef struct CopyShared
 	CopyLoan loan;
 	uint64		loan_index;
 	uint64		loan_term;
+	bool		loan_is_for_fork;	/* the copy does not continue this node's state */
 
 	CopyReceived received;
 	CopySent sent[COPY_MAX_SENDERS];
@@ -142,12 +143,13 @@ copy_cancel(void)
  */
 
 void
-copy_ask_loan(uint64 index, uint64 term)
+copy_ask_loan(uint64 index, uint64 term, bool is_fork)
 {
 	SpinLockAcquire(&shared->mutex);
 	shared->loan = COPY_LOAN_ASKED;
 	shared->loan_index = index;
 	shared->loan_term = term;
+	shared->loan_is_for_fork = is_fork;
 	SpinLockRelease(&shared->mutex);
 }
 
@@ -172,6 +174,17 @@ copy_loan(uint64 *index, uint64 *term)
 		*term = shared->loan_term;
 	SpinLockRelease(&shared->mutex);
 	return loan;
+}
+
+bool
+copy_loan_is_for_fork(void)
+{
+	bool		is_fork;
+
+	SpinLockAcquire(&shared->mutex);
+	is_fork = shared->loan_is_for_fork;
+	SpinLockRelease(&shared->mutex);
+	return is_fork;
 }
 
 void

@@ -130,9 +130,10 @@ typedef enum CopyLoan
  * tables, except while the loan is GRANTED: then it is the copy worker, and no
  * raft worker touches them, not even one that is just starting.
  */
-extern void copy_ask_loan(uint64 index, uint64 term);
+extern void copy_ask_loan(uint64 index, uint64 term, bool is_fork);
 extern void copy_end_loan(void);	/* does nothing if there is none */
 extern CopyLoan copy_loan(uint64 *index, uint64 *term);
+extern bool copy_loan_is_for_fork(void);
 extern void copy_answer_loan(bool grant);	/* if it is still asked for */
 
 /* ------------------------------------------------------------------------

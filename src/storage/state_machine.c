@@ -36,6 +36,7 @@
 #include "storage/key_tombstones.h"
 #include "storage/large_deletion.h"
 #include "storage/lease_store.h"
+#include "storage/lineage.h"
 #include "resource/owners.h"
 #include "resource/resource.h"
 #include "storage/tid_cache.h"
@@ -105,6 +106,7 @@ begin_with(const AppliedPosition *position)
 	key_revision = position->key_revision;
 	key_floor = position->key_floor;
 	access_generation = 0;
+	lineage_open();
 }
 
 static void
@@ -356,6 +358,7 @@ state_machine_begin_entry(const LogEntry *entry)
 
 	state_digest_link(words, sizeof(words));
 	state_digest_link(entry->data, entry->length);
+	lineage_note(entry);
 }
 
 void

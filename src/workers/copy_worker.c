@@ -13,7 +13,8 @@
  * 3. In the same transaction, and for as short as possible, it replaces the
  *	  log.  For that the raft worker has to lend it, which it does if the copy
  *	  is (still) ahead of everything it knows to be committed; meanwhile it
- *	  waits.  Term and vote are left as they are.
+ *	  waits.  Term and vote are left as they are.  If such a copy lacks entries that this
+ *	  node has applied (lineage.h), the raft worker detaches the node instead.
  *
  * The commit is what counts: a crash before it leaves the old state with the
  * old log, a crash after it the new state with an empty log behind it.  It
@@ -32,6 +33,7 @@
 #include "common/compat.h"
 #include "fmgr.h"
 #include "ipc/worker.h"
+#include "storage/lineage.h"
 #include "storage/log_store.h"
 #include "storage/state_copy.h"
 #include "miscadmin.h"
@@ -41,6 +43,7 @@
 #include "utils/builtins.h"
 #include "utils/guc.h"
 #include "utils/memutils.h"
+#include "utils/snapmgr.h"
 #include "utils/uuid.h"
 
 /* Longest silence of the other side that is not taken for its end. */
@@ -315,11 +318,11 @@ receive_state(void)
 
 /* Borrow the log.  Returns false if the copy is of no use any more. */
 static bool
-borrow_log(void)
+borrow_log(bool is_fork)
 {
 	CopyLoan loan;
 
-	copy_ask_loan(worker.state.index, worker.term);
+	copy_ask_loan(worker.state.index, worker.term, is_fork);
 	status_wake(WORKER_RAFT);
 	while ((loan = copy_loan(NULL, NULL)) == COPY_LOAN_ASKED)
 	{
@@ -339,14 +342,17 @@ borrow_log(void)
 static void
 install(void)
 {
+	TermSpan	own;
+
 	enter(COPY_REPLACING_STATE);
 	worker_begin("replacing the state by the copy");
 	state_copy_lock();
 	worker_check();
+	own = lineage_newest(state_machine_position(SnapshotSelf).index);
 	receive_state();
 
 	enter(COPY_REPLACING_LOG);
-	if (!borrow_log())
+	if (!borrow_log(lineage_excludes(own)))
 		discard_copy();
 	log_store_replace(worker.state.index, worker.term, VARDATA(worker.membership),
 					  VARSIZE(worker.membership) - VARHDRSZ);

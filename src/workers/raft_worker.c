@@ -678,12 +678,18 @@ lend_log(void)
 {
 	uint64		index;
 	uint64		term;
+	bool		is_wanted;
+	bool		is_fork;
 
 	if (copy_loan(&index, &term) != COPY_LOAN_ASKED)
 		return;
-	copy_answer_loan(worker.update.state != RAFT_LEADER &&
-					 raft_wants_snapshot(&worker.node, index, term));
+	is_wanted = worker.update.state != RAFT_LEADER &&
+		raft_wants_snapshot(&worker.node, index, term);
+	is_fork = is_wanted && copy_loan_is_for_fork();
+	copy_answer_loan(is_wanted && !is_fork);
 	status_wake(WORKER_COPY);
+	if (is_fork)
+		recovery_stop_forked(worker.update.leader);
 	await_log();
 }
 

@@ -160,6 +160,41 @@ for my $in_later_term (0, 1)
 	rejoin($three, $one);
 }
 
+# The others have trimmed their log, so they offer a Raft snapshot.  The second time, the third has
+# only gone further in the term in which their disks were saved.
+sub write_past_saved_disks
+{
+	my ($name) = @_;
+
+	put($one, "$name-before");
+	$_->safe_psql('postgres', 'SELECT store.barrier(); CHECKPOINT') for $one, $two;
+	copy_folder($_->data_dir, $_->basedir . "/$name") for $one, $two;
+	put($three, "$name-on-c");
+	$_->stop for $three, $one, $two;
+	go_back_in_place($_->basedir . "/$name", $_) for $one, $two;
+	unlink $_->data_dir . '/postmaster.pid' for $one, $two;
+	$_->start for $one, $two;
+	return put($one, "$name-on-a");
+}
+
+for my $case ([ 'trimmed', \&fork_history ], [ 'behind', \&write_past_saved_disks ])
+{
+	my ($name, $fork) = @$case;
+
+	$fork->($name);
+	$_->append_conf('postgresql.conf', "store.log_segment_size = '64kB'") for $one, $two;
+	$_->restart for $one, $two;
+	put($one, "$name-restarted");
+	$cluster->outrun;
+	$three->start;
+	StoreCluster::has_problem($three, 'log_forked', "$name: the third takes no Raft snapshot");
+	is($three->safe_psql('postgres', "SELECT count(*) FROM store.resources WHERE name = '$name-on-c'"),
+		1, 'and keeps its write');
+	$_->adjust_conf('postgresql.conf', 'store.log_segment_size', undef) for $one, $two;
+	$_->reload for $one, $two;
+	rejoin($three, $one);
+}
+
 {
 	fork_history('fenced');
 	$three->start;
