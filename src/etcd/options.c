@@ -30,8 +30,11 @@ static const char usage[] =
 	"  --client-ca=FILE          CAs and revocation lists for client certificates, whose\n"
 	"                            common name selects the role\n"
 	"  --crl=FILE                further revocation lists for client certificates\n"
+	"  --crl-dir=DIRECTORY       the same, in a directory prepared by \"openssl rehash\"\n"
 	"  --client-cert-auth        require a client certificate\n"
 	"  --tls-min-version=V       TLS1.2 (default) or TLS1.3\n"
+	"  --tls-max-version=V       TLS1.2 or TLS1.3 (default)\n"
+	"  --ciphers=LIST            ciphers for TLS 1.2, in OpenSSL's syntax\n"
 	"  --allowed-origins=LIST    origins of the web pages that may use the JSON gateway\n"
 	"  --insecure                allow addresses other than loopback without TLS\n"
 	"  --progress-interval=S     seconds between progress notifications (default: 5)\n"
@@ -48,11 +51,14 @@ static const struct option known[] = {
 	{"key", required_argument, NULL, 'k'},
 	{"client-ca", required_argument, NULL, 'a'},
 	{"crl", required_argument, NULL, 'x'},
+	{"crl-dir", required_argument, NULL, 'X'},
 	{"allowed-origins", required_argument, NULL, 'O'},
 	{"insecure", no_argument, NULL, 'i'},
 	{"progress-interval", required_argument, NULL, 'p'},
 	{"client-cert-auth", no_argument, NULL, 'r'},
 	{"tls-min-version", required_argument, NULL, 't'},
+	{"tls-max-version", required_argument, NULL, 'T'},
+	{"ciphers", required_argument, NULL, 'C'},
 
 	/* Only for the etcd worker, which sends the passphrase through the control socket. */
 	{"supervised", no_argument, NULL, 'S'},
@@ -79,11 +85,11 @@ read_number(const char *option, const char *text, double limit)
 }
 
 static bool
-is_tls13(const char *version)
+is_tls13(const char *option, const char *version)
 {
 	if (strcmp(version, "TLS1.2") != 0 && strcmp(version, "TLS1.3") != 0)
 	{
-		fprintf(stderr, "store-etcd: invalid value of --tls-min-version: \"%s\"\n", version);
+		fprintf(stderr, "store-etcd: invalid value of --%s: \"%s\"\n", option, version);
 		exit(2);
 	}
 	return strcmp(version, "TLS1.3") == 0;
@@ -128,6 +134,9 @@ options_read(int argc, char **argv, Options *options)
 			case 'x':
 				options->crl = optarg;
 				break;
+			case 'X':
+				options->crl_dir = optarg;
+				break;
 			case 'O':
 				options->allowed_origins = optarg;
 				break;
@@ -142,7 +151,13 @@ options_read(int argc, char **argv, Options *options)
 				options->requires_certificate = true;
 				break;
 			case 't':
-				options->requires_tls13 = is_tls13(optarg);
+				options->requires_tls13 = is_tls13("tls-min-version", optarg);
+				break;
+			case 'T':
+				options->refuses_tls13 = !is_tls13("tls-max-version", optarg);
+				break;
+			case 'C':
+				options->ciphers = optarg;
 				break;
 			case 'S':
 				options->is_supervised = true;

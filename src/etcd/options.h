@@ -31,9 +31,12 @@ typedef struct Options
 	const char *passphrase;
 	const char *client_ca;
 	const char *crl;
+	const char *crl_dir;
+	const char *ciphers;
 	const char *allowed_origins;
 	bool		requires_certificate;
 	bool		requires_tls13;
+	bool		refuses_tls13;
 } Options;
 
 /* Parse arguments, or exit with a usage error.  The result points into the arguments. */

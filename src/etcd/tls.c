@@ -10,6 +10,7 @@
  */
 #include "etcd/tls.h"
 
+#include <errno.h>
 #include <openssl/err.h>
 #include <openssl/x509v3.h>
 #include <stdio.h>
@@ -18,40 +19,57 @@
 #include <unistd.h>
 
 #include "protocol/certificate_key.h"
+#include "protocol/crl_directory.h"
 #include "protocol/etcd_wire.h"
 
-/* Identifies one version of the certificate, key, CA and CRL files. */
+/* Identifies one version of some files, by sums. */
+typedef struct FileVersion
+{
+	uint64_t	inode;
+	uint64_t	size;
+	uint64_t	changed_ns;
+} FileVersion;
+
 typedef struct FileVersions
 {
-	struct
-	{
-		int64_t		inode;
-		int64_t		size;
-		int64_t		changed_ns;
-	}			files[4];
+	FileVersion files[5];		/* certificate, key, CA file, CRL file and CRL directory */
+	FileVersion lists;			/* the files in that directory */
 } FileVersions;
 
 static SSL_CTX *current;
 static bool is_certificate_required;
 static FileVersions attempted;	/* at the last tls_configure() */
 
+static void
+add_file(FileVersion *version, const char *path)
+{
+	struct stat status;
+
+	if (path == NULL || stat(path, &status) != 0)
+		return;
+	version->inode += status.st_ino;
+	version->size += (uint64_t) status.st_size;
+	version->changed_ns +=
+		(uint64_t) status.st_ctim.tv_sec * 1000000000 + (uint64_t) status.st_ctim.tv_nsec;
+}
+
 static FileVersions
 stat_files(const Options *options)
 {
-	const char *paths[] = {options->cert, options->key, options->client_ca, options->crl};
+	const char *paths[] = {
+		options->cert, options->key, options->client_ca, options->crl, options->crl_dir
+	};
+	DIR		   *entries = options->crl_dir != NULL ? opendir(options->crl_dir) : NULL;
 	FileVersions versions = {0};
+	char		path[PATH_MAX];
 
 	for (size_t i = 0; i < sizeof(paths) / sizeof(paths[0]); i++)
-	{
-		struct stat status;
-
-		if (paths[i] == NULL || stat(paths[i], &status) != 0)
-			continue;
-		versions.files[i].inode = (int64_t) status.st_ino;
-		versions.files[i].size = status.st_size;
-		versions.files[i].changed_ns =
-			(int64_t) status.st_ctim.tv_sec * 1000000000 + status.st_ctim.tv_nsec;
-	}
+		add_file(&versions.files[i], paths[i]);
+	if (entries == NULL)
+		return versions;
+	while (crl_directory_next(entries, options->crl_dir, path))
+		add_file(&versions.lists, path);
+	closedir(entries);
 	return versions;
 }
 
@@ -136,7 +154,7 @@ is_revoked(const STACK_OF(X509_OBJECT) *objects, X509 *certificate)
 }
 
 /*
- * Refuse a chain if a CRL of the CA file or the CRL file lists any of its certificates.
+ * Refuse a chain if a CRL from any of the files lists one of its certificates.
  *
  * As in etcd, a CRL is configuration: its dates and signature do not matter, and a CA needs
  * none.  X509_V_FLAG_CRL_CHECK would refuse all clients of a CA without a current CRL.
@@ -171,10 +189,34 @@ load_revocation_lists(SSL_CTX *context, const char *path)
 	return lookup != NULL && X509_load_crl_file(lookup, path, X509_FILETYPE_PEM) > 0;
 }
 
-/* Returns NULL, or the path of the file that could not be loaded. */
+/* Returns NULL, or the path that could not be loaded. */
+static const char *
+load_revocation_directory(SSL_CTX *context, const char *directory)
+{
+	static char path[PATH_MAX];
+	DIR		   *entries = opendir(directory);
+	bool		is_loaded = true;
+
+	if (entries == NULL)
+	{
+		ERR_put_error(ERR_LIB_SYS, 0, errno, __FILE__, __LINE__);
+		return directory;
+	}
+	while (is_loaded && crl_directory_next(entries, directory, path))
+		is_loaded = load_revocation_lists(context, path);
+	closedir(entries);
+	return is_loaded ? NULL : path;
+}
+
+/* Returns NULL, or the path or cipher list that could not be loaded. */
 static const char *
 load_files(SSL_CTX *context, const Options *options)
 {
+	const char *failed;
+
+	if (options->ciphers != NULL && SSL_CTX_set_cipher_list(context, options->ciphers) != 1)
+		return options->ciphers;
+
 	/* OpenSSL's own prompt would block the event loop, so allow it only at startup. */
 	if (current != NULL || !isatty(STDIN_FILENO))
 		SSL_CTX_set_default_passwd_cb(context, supply_passphrase);
@@ -190,6 +232,9 @@ load_files(SSL_CTX *context, const Options *options)
 		return options->client_ca;
 	if (options->crl != NULL && !load_revocation_lists(context, options->crl))
 		return options->crl;
+	if (options->crl_dir != NULL &&
+		(failed = load_revocation_directory(context, options->crl_dir)) != NULL)
+		return failed;
 	SSL_CTX_set_client_CA_list(context, SSL_load_client_CA_file(options->client_ca));
 	SSL_CTX_set_verify(context, SSL_VERIFY_PEER |
 					   (options->requires_certificate ? SSL_VERIFY_FAIL_IF_NO_PEER_CERT : 0),
@@ -208,6 +253,11 @@ tls_configure(const Options *options, Buffer *problem)
 	if (options->requires_certificate && options->client_ca == NULL)
 	{
 		buffer_printf(problem, "client certificate authentication requires TLS and a client CA");
+		return false;
+	}
+	if (options->requires_tls13 && options->refuses_tls13)
+	{
+		buffer_printf(problem, "the minimum TLS version is higher than the maximum");
 		return false;
 	}
 	if (options->cert == NULL)
@@ -231,6 +281,8 @@ tls_configure(const Options *options, Buffer *problem)
 	}
 	SSL_CTX_set_min_proto_version(context,
 								  options->requires_tls13 ? TLS1_3_VERSION : TLS1_2_VERSION);
+	if (options->refuses_tls13)
+		SSL_CTX_set_max_proto_version(context, TLS1_2_VERSION);
 	SSL_CTX_set_mode(context, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER |
 					 SSL_MODE_RELEASE_BUFFERS);
 	SSL_CTX_set_options(context, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_TICKET);

@@ -15,6 +15,7 @@
 
 #include "lib/stringinfo.h"
 #include "protocol/certificate_key.h"
+#include "protocol/crl_directory.h"
 #include "storage/fd.h"
 #include "utils/guc.h"
 
@@ -82,13 +83,12 @@ revocation_list_check(const char *keys)
 }
 
 /*
- * Tell whether ssl_crl_file lists a certificate of the chain.  libpq's own check would refuse
+ * Tell whether a CRL file lists a certificate of the chain.  libpq's own check would refuse
  * every server whose CA has no list in that file.
  */
 static bool
-is_in_crl_file(STACK_OF(X509) *chain)
+is_in_crl_file(STACK_OF(X509) *chain, const char *path)
 {
-	const char *path = GetConfigOption("ssl_crl_file", false, false);
 	FILE	   *file = path[0] != '\0' ? AllocateFile(path, "r") : NULL;
 	bool		is_listed = false;
 	X509_CRL   *list;
@@ -108,16 +108,35 @@ is_in_crl_file(STACK_OF(X509) *chain)
 	return is_listed;
 }
 
+static bool
+is_in_crl_directory(STACK_OF(X509) *chain, const char *directory)
+{
+	DIR		   *entries = directory[0] != '\0' ? AllocateDir(directory) : NULL;
+	char		path[PATH_MAX];
+	bool		is_found = false;
+
+	if (entries == NULL)
+		return false;
+	while (!is_found && crl_directory_next(entries, directory, path))
+		is_found = is_in_crl_file(chain, path);
+	FreeDir(entries);
+	return is_found;
+}
+
 const char *
 revocation_list_check_server(PGconn *connection)
 {
 	const SSL  *ssl = PQsslStruct(connection, "OpenSSL");
+	STACK_OF(X509) *chain;
 	char		keys[CERTIFICATE_KEYS_SIZE];
 
 	if (ssl == NULL)
 		return NULL;
-	if (is_in_crl_file(SSL_get0_verified_chain(ssl)))
+	chain = SSL_get0_verified_chain(ssl);
+	if (is_in_crl_file(chain, GetConfigOption("ssl_crl_file", false, false)))
 		return "The server's certificate is listed in ssl_crl_file.";
+	if (is_in_crl_directory(chain, GetConfigOption("ssl_crl_dir", false, false)))
+		return "The server's certificate is listed in ssl_crl_dir.";
 	if (!certificate_keys(ssl, keys) || revocation_list_check(keys) != NULL)
 		return "The server's certificate or its CA has been revoked.";
 	return NULL;

@@ -25,7 +25,7 @@ extern void revocation_list_write(const char *text);
 /* Return why a chain is refused, given its keys (certificate_key.h); or NULL. */
 extern const char *revocation_list_check(const char *keys);
 
-/* The same for the server at the other end of a connection.  This also reads ssl_crl_file. */
+/* The same for the server at the other end of a connection.  This also reads the CRLs. */
 extern const char *revocation_list_check_server(PGconn *connection);
 
 #endif							/* STORE_REVOCATION_LIST_H */

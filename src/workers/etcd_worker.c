@@ -150,10 +150,15 @@ send_options(void)
 		add_option(&packet, "--passphrase=", key_passphrase());
 		if (ssl_min_protocol_version >= PG_TLS1_3_VERSION)
 			add_option(&packet, "--tls-min-version=", "TLS1.3");
+		if (ssl_max_protocol_version != PG_TLS_ANY && ssl_max_protocol_version < PG_TLS1_3_VERSION)
+			add_option(&packet, "--tls-max-version=", "TLS1.2");
+		add_option(&packet, "--ciphers=", GetConfigOption("ssl_ciphers", false, false));
 		if (store_etcd_client_ca[0] != '\0')
 			add_option(&packet, "--client-ca=", store_etcd_client_ca);
 		if (ssl_crl_file[0] != '\0')
 			add_option(&packet, "--crl=", ssl_crl_file);
+		if (ssl_crl_dir[0] != '\0')
+			add_option(&packet, "--crl-dir=", ssl_crl_dir);
 	}
 	if (store_etcd_client_cert_auth)
 		add_option(&packet, "--client-cert-auth", "");

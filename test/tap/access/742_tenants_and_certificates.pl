@@ -288,4 +288,12 @@ is(put_key("$top/foreign/admin", a => '/k', 1), 'TLS', 'but trusts no certificat
 like(sql(a => q{SELECT message FROM store.check_members() WHERE member = 'b'}), qr/ssl_crl_file/x,
 	'so do connections to other members');
 
+mkdir "$top/lists" or die "mkdir: $!\n";
+capture(qw(openssl crl -in), $crl, -out => "$top/lists/list.crl");
+capture(qw(openssl rehash), "$top/lists");
+sql(a => "ALTER SYSTEM $_") for 'RESET ssl_crl_file', "SET ssl_crl_dir = '$top/lists'";
+sql(a => 'SELECT pg_reload_conf()');
+ok(await(a => q{SELECT count(*) > 0 FROM store.check_members()
+	WHERE member = 'b' AND message ~ 'ssl_crl_dir'}), 'they also honor ssl_crl_dir');
+
 done_testing();

@@ -119,7 +119,15 @@ ok( $node->poll_query_until('postgres',
 unlike(slurp_file($node->logfile), qr/sesame/, 'the passphrase is not logged');
 
 is(put(curl => [qw(--tls-max 1.2)]), 'ok', 'TLS 1.2 is accepted by default');
+my @aes128 = (curl => [qw(--tls-max 1.2 --ciphers AES128)]);
+is(put(@aes128), 'ok', 'so is AES-128');
+reload("ssl_ciphers = 'AES256'", "ssl_max_protocol_version = 'TLSv1.2'");
+is(put(), 'ok', 'a client can meet restricted TLS settings');
+is(put(@aes128), 'no response', 'ssl_ciphers applies');
+is(put(curl => ['--tlsv1.3']), 'no response', 'ssl_max_protocol_version applies');
 reload("ssl_min_protocol_version = 'TLSv1.3'");
+is(put(), 'ok', 'contradictory versions keep the old ones');
+reload("ssl_max_protocol_version = ''");
 is(put(curl => [qw(--tls-max 1.2)]), 'no response', 'ssl_min_protocol_version applies');
 
 my $plain = 'http://127.0.0.1:' . PostgreSQL::Test::Cluster::get_free_port();
@@ -157,6 +165,30 @@ ok($cluster->await($watch, qr/"value":"@{[b64('end')]}"/), 'a watch has survived
 $cluster->request($node, 'lock/unlock', { key => $lock->{key} });
 ok($cluster->await($waiter, qr/"key":/), 'so has a client that waited for a lock');
 $watch->{run}->kill_kill;
+
+trust(qw(ca.crt middle.crt));
+my $lists = path('lists');
+reload("ssl_crl_dir = '$lists'");
+StoreCluster::has_problem($node, 'etcd_reload_failed', 'a missing ssl_crl_dir is reported',
+	message => qr/lists": No such file/);
+mkdir $lists or die "mkdir: $!\n";
+symlink 'deleted', "$lists/00000000.r0" or die "symlink: $!\n";
+append_to_file("$lists/README", 'not a list');
+ok( $node->poll_query_until('postgres',
+		q{SELECT count(*) = 0 FROM store.problems WHERE code ^@ 'etcd_'}),
+	'other files and dangling links in it are ignored');
+$stolen_watch = watch(as => 'stolen');
+append_to_file("$lists/middle.crl", slurp_file(path('middle.crl')));
+system_or_bail(qw(openssl rehash), $lists);
+ok($cluster->await($stolen_watch, qr/server stopped/), 'a new list in it ends a connection');
+is(put(as => 'stolen'), 'no response', 'and refuses the certificate');
+$cluster->certify('later', issuer => 'middle', common_name => 'app');
+is(put(as => 'later'), 'ok', 'but no other');
+revoke('middle', 'later');
+append_to_file("$lists/middle.crl", slurp_file(path('middle.crl')));
+ok(StoreCluster::poll('the changed list', sub { put(as => 'later') eq 'no response' }),
+	'a list that is changed in place applies');
+reload("ssl_crl_dir = ''");
 
 trust(qw(middle.crt middle.crl));
 is(put(as => 'kept'), 'ok', 'an intermediate CA works without its root');
