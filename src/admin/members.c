@@ -286,6 +286,8 @@ ask_self(const char *verb, const char *name, Reply *reply)
 	{
 		ErrorData  *error = cluster_catch_passing(caller);
 
+		if (error->sqlerrcode == ERRCODE_STORE_UNKNOWN && request_was_interrupted())
+			ReThrowError(error);
 		later(reply, error->sqlerrcode, error->message, error->detail, error->hint);
 	}
 	PG_END_TRY();

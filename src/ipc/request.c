@@ -101,6 +101,7 @@ typedef struct RequestShared
 } RequestShared;
 
 static RequestShared *shared = NULL;
+static bool was_interrupted = false;
 
 /* Spare slots that this backend has borrowed. */
 static uint32 borrowed[SPARE_SLOTS];
@@ -476,6 +477,7 @@ end_by_error(QueuedKind kind, const WriteRequest *requests, int n, instr_time *s
 	bool		certain = true;
 	uint64		elapsed = stats_lap(start);
 
+	was_interrupted = true;
 	for (int i = 0; i < n; i++)
 	{
 		RequestPhase phase = withdraw(&shared->slots[requests[i].id.slot]);
@@ -488,6 +490,12 @@ end_by_error(QueuedKind kind, const WriteRequest *requests, int n, instr_time *s
 	withdraw_all();
 	if (!certain)
 		raise_unknown(kind, take_error(caller)->message);
+}
+
+bool
+request_was_interrupted(void)
+{
+	return was_interrupted;
 }
 
 static int
@@ -515,6 +523,7 @@ call(QueuedKind kind, WriteRequest *requests, int n)
 	instr_time	start;
 	uint64		elapsed;
 
+	was_interrupted = false;
 	INSTR_TIME_SET_CURRENT(start);
 	pg_atomic_write_u32(&my_slot()->n_open, n);
 	for (int i = 0; i < n; i++)

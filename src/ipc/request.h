@@ -127,6 +127,12 @@ extern void request_call(QueuedKind kind, const RequestId *id,
 pg_noreturn extern void request_raise(const Answer *answer);
 
 /*
+ * Tell whether an error of this session, such as a cancel, has ended its latest request.  That
+ * can be reported as RS500, but unlike a lost leader it is no reason to repeat the request.
+ */
+extern bool request_was_interrupted(void);
+
+/*
  * The same for several writes, which reach the raft worker together.  request_begin_writes()
  * makes ids for as many of them as there are slots for, at least one, and returns how many.
  * request_call_writes() returns when each has its answer, of any kind; request_check_write()

@@ -137,12 +137,18 @@ my $leader = $cluster->wait_for_leader;
 my @others;
 my %workers = map { $_->name => raft_worker($_) } $cluster->nodes;
 
-$leader->safe_psql('postgres', 'SELECT node_id FROM store_internal.raft_admit(' . join(', ',
-	"'ghost'",
-	StoreCluster::quote('dbname=postgres ' . $cluster->address($lone)),
-	StoreCluster::quote($lone->safe_psql('postgres',
-		'SELECT cluster_id FROM store.status')),
-	'(SELECT protocol FROM store.status)') . ')');
+sub admit_ghost
+{
+	$leader->safe_psql('postgres', 'SELECT node_id FROM store_internal.raft_admit(' . join(', ',
+		"'ghost'",
+		StoreCluster::quote('dbname=postgres ' . $cluster->address($lone)),
+		StoreCluster::quote($lone->safe_psql('postgres',
+			'SELECT cluster_id FROM store.status')),
+		'(SELECT protocol FROM store.status)') . ')');
+	return;
+}
+
+admit_ghost();
 
 # If the leader steps down before the call reaches it, the next leader takes its part.
 ok( StoreCluster::poll('a removal without a quorum', sub {
@@ -173,6 +179,28 @@ ok(end_call($call), 'the removal is asked for again, of the next leader');
 like($call->{out}, qr/NOTICE:.*waiting:.*leader/, 'and the session says what it waits for');
 is($two->safe_psql('postgres', q{SELECT count(*) FROM store.members WHERE name = 'ghost'}),
 	'0', 'the ghost is gone');
+$cluster->wait_all_writable;
+
+#
+# A cancel ends a removal that the leader cannot commit.
+#
+my $election_timeout = $one->safe_psql('postgres', 'SHOW store.election_timeout');
+$cluster->set_election_timeout('1min');
+$leader = $cluster->wait_for_leader;
+$leader->safe_psql('postgres', 'SELECT store.stat_reset()');
+admit_ghost();
+@others = $cluster->others($leader);
+kill 'STOP', $workers{ $_->name } for @others;
+$call = start_call($leader, q{SELECT store.remove_member('ghost')});
+$leader->poll_query_until('postgres', q{SELECT 'ghost' NOT IN (SELECT name FROM store.members)});
+signal_call($call, 'pg_cancel_backend');
+$leader->poll_query_until('postgres', q{SELECT sum(requests) > 0 FROM store.stat_requests
+	WHERE outcome = 'unknown'});
+kill 'CONT', $workers{ $_->name } for @others;
+ok(!end_call($call), 'the removal is canceled');
+like($call->{out}, qr/ERROR:  RS500: .*canceling statement/, 'and its outcome is unknown');
+unlike($call->{out}, qr/waiting:/, 'it is not repeated');
+$cluster->set_election_timeout($election_timeout);
 $cluster->wait_all_writable;
 
 #
