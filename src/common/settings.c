@@ -169,7 +169,7 @@ static const struct
 	"At least three times store.heartbeat_interval.",
 	&store_election_timeout, 1000, 50, 600000, PGC_SIGHUP, GUC_UNIT_MS},
 	{"store.max_apply_delay", "How long a worker of the store waits for a lock before its holder is canceled.",
-	"A session that keeps the notification queue full for this long is terminated.",
+	"A store listener that keeps the notification queue full for this long is terminated.",
 	&store_max_apply_delay, 2000, 10, INT_MAX, PGC_SIGHUP, GUC_UNIT_MS},
 	{"store.max_bloat", "Size of the dead rows in the store's tables that one transaction may retain.",
 	"A transaction that retains more is canceled. -1 means no limit.",

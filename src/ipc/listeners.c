@@ -163,7 +163,7 @@ listeners_shapes(void)
 }
 
 int *
-listeners_pids(int *n)
+listeners_pids(bool of_store, int *n)
 {
 	int		   *pids = palloc(sizeof(int) * MaxBackends);
 
@@ -171,7 +171,7 @@ listeners_pids(int *n)
 	LWLockAcquire(sessions_lock, LW_SHARED);
 	for (int i = 0; i < MaxBackends; i++)
 	{
-		if (shared->sessions[i].pid != 0)
+		if (shared->sessions[i].pid != 0 && (!of_store || shared->sessions[i].n_channels > 0))
 			pids[(*n)++] = shared->sessions[i].pid;
 	}
 	LWLockRelease(sessions_lock);

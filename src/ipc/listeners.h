@@ -74,10 +74,10 @@ extern bool listeners_has(const char *channel);
 extern uint64 listeners_shapes(void);
 
 /*
- * Return the sessions that listen to anything in any database: their process
- * ids, palloc'd, and how many they are.
+ * Return the sessions that listen to a channel of the store, or else to anything in any
+ * database: their process ids, palloc'd, and how many they are.
  */
-extern int *listeners_pids(int *n);
+extern int *listeners_pids(bool of_store, int *n);
 
 /*
  * Return how often sessions have changed what they listen to.  A session counts

@@ -10,9 +10,9 @@
  *
  * async.c does not tell which listener is the last.  One that reads is where
  * all others are, so it is one that cannot read: it is in a transaction, the
- * oldest of these, or its client does not take what is sent to it.  Any role
- * that may connect to any database can do that, so such a session is ended, as
- * one is that holds up the apply worker by a lock.
+ * oldest of these, or its client does not take what is sent to it.  If such a
+ * session listens to the store, it is ended, as one is that holds up the apply
+ * worker by a lock.  Otherwise it belongs to another application, and is only named.
  *
  * Others may fill what the store leaves.  Then the notify worker's COMMIT fails
  * as theirs does, after part of what it had to say may have gone into the
@@ -49,11 +49,24 @@ static uint64 full_since_ms;	/* of no use if there was space */
 static const char *const blame_query =
 	"SELECT pg_catalog.format('process %s, which listens in database \"%s\", has been %s since %s',"
 	" pid, datname, CASE state WHEN 'idle' THEN 'waiting for its client' ELSE state END, since),"
-	" pid, clock_timestamp() > since + $2 * interval '1 ms'"
+	" pid, pid = ANY ($3) AND clock_timestamp() > since + $2 * interval '1 ms' AS may_end"
 	" FROM pg_catalog.pg_stat_activity, coalesce(xact_start, state_change) AS since"
 	" WHERE pid = ANY ($1)"
 	" AND (state <> 'idle' AND xact_start IS NOT NULL OR wait_event = 'ClientWrite')"
-	" ORDER BY state = 'idle', xact_start LIMIT 1";
+	" ORDER BY may_end DESC, state = 'idle', xact_start LIMIT 1";
+
+static Datum
+pid_array(bool of_store)
+{
+	int			n;
+	int		   *pids = listeners_pids(of_store, &n);
+	Datum	   *elements = palloc(sizeof(Datum) * Max(n, 1));
+
+	for (int i = 0; i < n; i++)
+		elements[i] = Int32GetDatum(pids[i]);
+	return PointerGetDatum(construct_array(elements, n, INT4OID, sizeof(int32), true,
+										   TYPALIGN_INT));
+}
 
 /*
  * Find the process that keeps the queue full, and end it after too long.
@@ -62,20 +75,14 @@ static const char *const blame_query =
 static char *
 blame(bool overdue)
 {
-	Oid			types[] = {INT4ARRAYOID, INT4OID};
-	int			n;
-	int		   *pids = listeners_pids(&n);
-	Datum	   *elements = palloc(sizeof(Datum) * Max(n, 1));
-	Datum		arguments[2];
+	Oid			types[] = {INT4ARRAYOID, INT4OID, INT4ARRAYOID};
+	Datum		arguments[] = {
+		pid_array(false), Int32GetDatum(store_max_apply_delay), pid_array(true)
+	};
 	char	   *result = NULL;
 
-	for (int i = 0; i < n; i++)
-		elements[i] = Int32GetDatum(pids[i]);
-	arguments[0] = PointerGetDatum(construct_array(elements, n, INT4OID, sizeof(int32), true,
-												   TYPALIGN_INT));
-	arguments[1] = Int32GetDatum(store_max_apply_delay);
 	SPI_connect();
-	if (SPI_execute_with_args(blame_query, 2, types, arguments, NULL, true, 1) != SPI_OK_SELECT)
+	if (SPI_execute_with_args(blame_query, 3, types, arguments, NULL, true, 1) != SPI_OK_SELECT)
 		elog(ERROR, "could not look for the process that fills the notification queue");
 	if (SPI_processed == 1)
 	{

@@ -7,7 +7,8 @@
  * read, because it is in a transaction, keeps everything in it that came since;
  * when it is full, every COMMIT after a NOTIFY fails, of every session.  So the
  * store stops adding at a part of it (store.notify_queue_limit), says whom it
- * waits for, and ends that session after store.max_apply_delay.
+ * waits for, and ends that session after store.max_apply_delay if it listens to
+ * the store.
  *
  * For the notify worker, outside of a transaction.
  *

@@ -203,7 +203,7 @@ ok(hears($old{postgres}, $marker), 'a superuser hears of the next store');
 unlike(finish($old{deprived}), qr/$marker/, 'one with rights on the last one does not');
 
 # ----------------------------------------------------------------------------
-# A role that may do nothing but connect, and does not read
+# Listeners that do not read: only those of the store are ended
 # ----------------------------------------------------------------------------
 
 finish($_) for $late, $listener, @sessions{ sort keys %staying }, $old{postgres};
@@ -212,12 +212,22 @@ $node->append_conf('postgresql.conf',
 	"store.notify_queue_limit = 0.000005\nstore.max_apply_delay = '300ms'\n");
 $node->reload;
 $listener = session('postgres', 'LISTEN "store/key"');
-my $idle = session('stranger', '\c elsewhere', 'LISTEN anything', 'BEGIN', 'SELECT 1');
+my $foreign = session('stranger', '\c elsewhere', 'LISTEN store', 'BEGIN', 'SELECT 1');
+my $neighbor = session('stranger', 'LISTEN anything', 'BEGIN', 'SELECT 1');
+my $idle = session('postgres', 'LISTEN "store.Other"', 'BEGIN', 'SELECT 1');
 sql(q{SELECT count(store.put(jsonb_build_object('apiVersion', 'v1', 'kind', 'Pod', 'metadata',
 	jsonb_build_object('name', repeat('long-', 40) || i)))) FROM generate_series(1, 300) AS i});
-ok(hears($listener, 'long-300'), 'others hear all there is');
+$node->poll_query_until('postgres', q{SELECT count(*) = 0 FROM pg_stat_activity
+	WHERE usename = 'postgres' AND state = 'idle in transaction'});
 like(finish($idle), qr/DETAIL:  The session did not consume its notifications/,
-	'and it is told why it had to go');
+	'a listener of the store is told why it had to go');
+StoreCluster::has_problem($node, 'notify_queue_full', 'the listener of another database is named',
+	message => qr/"elsewhere"/);
+unlike(finish($foreign), qr/FATAL/, 'but not ended');
+StoreCluster::has_problem($node, 'notify_queue_full', "so is one of the store's database",
+	message => qr/"postgres"/);
+unlike(finish($neighbor), qr/FATAL/, 'which has a channel of its own');
+ok(hears($listener, 'long-300'), 'others then hear all there is');
 finish($listener);
 
 done_testing();
