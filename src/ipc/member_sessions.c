@@ -71,6 +71,11 @@ static const Setting no_parameter_logging[] = {
 	{"pgaudit.log_parameter", "off"}
 };
 
+/* The endpoint polls with the same statement that carries requests, and that names no client. */
+static const Setting no_auditing[] = {
+	{"pgaudit.log", "none"}
+};
+
 static ClientAuthentication_hook_type prev_ClientAuthentication_hook = NULL;
 
 static bool
@@ -118,6 +123,10 @@ configure_session(Port *port, int status)
 	/* The name alone must not let an ordinary user evade logging. */
 	if (is_of_endpoint(name) && has_bypassrls_privilege(get_role_oid(port->user_name, true)))
 		apply_settings(no_parameter_logging, lengthof(no_parameter_logging), PGC_S_OVERRIDE);
+
+	/* A superuser could set this as a connection option anyway.  ALTER ROLE outranks it. */
+	if (is_of_endpoint(name) && superuser_arg(get_role_oid(port->user_name, true)))
+		apply_settings(no_auditing, lengthof(no_auditing), PGC_S_USER);
 }
 
 void

@@ -106,6 +106,10 @@ worker_connect(WorkerKind kind, const char *synchronous_commit)
 	is_worker = true;
 	my_reloads = DatumGetUInt32(MyBgworkerEntry->bgw_main_arg);
 	apply_session_settings(synchronous_commit);
+
+	/* The access worker changes roles.  The others' statements tell an auditor nothing. */
+	if (kind != WORKER_ACCESS)
+		override("pgaudit.log", "none");
 	if (!status_register(kind))
 	{
 		/* Two that write the same tables would be the end of consensus. */
