@@ -124,6 +124,18 @@ SELECT message ~ 'roles can read' AS names_roles FROM store.health();
 GRANT regress_report TO regress_steward;
 SELECT substring(message, 'row security: .*') AS indirect FROM store.health();
 
+-- A superuser can accept such a role, which then reads no more than before.
+SET ROLE regress_steward;
+ALTER ROLE regress_steward SET store.allow_row_security_gap = on;
+RESET ROLE;
+ALTER ROLE regress_report NOBYPASSRLS;
+ALTER ROLE regress_report SET store.allow_row_security_gap = true;
+ALTER ROLE regress_steward SET store.allow_row_security_gap = off;
+SELECT objects FROM store.problems WHERE code = 'row_security_gap';
+SET ROLE regress_report;
+SELECT count(*) FROM store.resources;
+RESET ROLE;
+
 SELECT count(store_internal.etcd_call(method, '\x0a01'::bytea || name))
 FROM unnest('{KV/DeleteRange, Auth/UserDelete}'::text[]) AS method,
 	unnest('{x, y}'::bytea[]) AS name;

@@ -50,6 +50,7 @@ int			store_etcd_token_ttl = 3600;
 int			store_etcd_max_txn_ops = ETCD_DEFAULT_TXN_OPS;
 int			store_etcd_max_request_bytes = ETCD_DEFAULT_REQUEST;
 bool		store_allow_publication = false;
+static bool allow_row_security_gap = false; /* only read from the catalog */
 int			store_inbox_size = MIN_INBOX_KB;
 int			store_peer_member = 0;
 int			store_min_free_space = 256;
@@ -326,6 +327,13 @@ settings_define(void)
 							 &store_allow_publication,
 							 false,
 							 PGC_SUSET, 0,
+							 NULL, NULL, NULL);
+	DefineCustomBoolVariable("store.allow_row_security_gap",
+							 "Accepts that a role can read statistics or files of the store.",
+							 "Set it with ALTER ROLE. It ends the health warning, and grants nothing.",
+							 &allow_row_security_gap,
+							 false,
+							 PGC_SUSET, GUC_DISALLOW_IN_FILE,
 							 NULL, NULL, NULL);
 	DefineCustomRealVariable("store.notify_queue_limit",
 							 "Notification queue usage at which the store pauses notifications.",

@@ -73,7 +73,7 @@ static void (*on_change) (void) = NULL;
  */
 
 static char *
-find_mark(Relation settings, HeapTuple tuple)
+find_setting(Relation settings, HeapTuple tuple, const char *name)
 {
 	bool		isnull;
 	Datum		config = heap_getattr(tuple, Anum_pg_db_role_setting_setconfig,
@@ -88,15 +88,15 @@ find_mark(Relation settings, HeapTuple tuple)
 	{
 		char	   *item = TextDatumGetCString(items[i]);
 
-		if (strncmp(item, ROLE_MARK_SETTING "=", strlen(ROLE_MARK_SETTING "=")) == 0)
-			return item + strlen(ROLE_MARK_SETTING "=");
+		if (strncmp(item, name, strlen(name)) == 0 && item[strlen(name)] == '=')
+			return item + strlen(name) + 1;
 	}
 	return NULL;
 }
 
-/* List the marked roles, or only the given one.  *mark is that of the last. */
+/* List the roles that have a setting, or only the given one.  *value is that of the last. */
 static List *
-scan_marks(Oid role, char **mark)
+scan_settings(Oid role, const char *name, char **value)
 {
 	Relation	settings = table_open(DbRoleSettingRelationId, AccessShareLock);
 	ScanKeyData keys[2];
@@ -110,12 +110,12 @@ scan_marks(Oid role, char **mark)
 				ObjectIdGetDatum(role));
 	scan = systable_beginscan(settings, DbRoleSettingDatidRolidIndexId, true, NULL,
 							  OidIsValid(role) ? 2 : 1, keys);
-	*mark = NULL;
+	*value = NULL;
 	while ((tuple = systable_getnext(scan)) != NULL)
 	{
 		Oid			found = ((Form_pg_db_role_setting) GETSTRUCT(tuple))->setrole;
 
-		if (OidIsValid(found) && (*mark = find_mark(settings, tuple)) != NULL)
+		if (OidIsValid(found) && (*value = find_setting(settings, tuple, name)) != NULL)
 			roles = lappend_oid(roles, found);
 	}
 	systable_endscan(scan);
@@ -124,13 +124,19 @@ scan_marks(Oid role, char **mark)
 }
 
 char *
-role_mark(Oid role)
+role_setting(Oid role, const char *name)
 {
-	char	   *mark = NULL;
+	char	   *value = NULL;
 
 	if (OidIsValid(role))
-		(void) scan_marks(role, &mark);
-	return mark;
+		(void) scan_settings(role, name, &value);
+	return value;
+}
+
+char *
+role_mark(Oid role)
+{
+	return role_setting(role, ROLE_MARK_SETTING);
 }
 
 List *
@@ -138,7 +144,7 @@ roles_with_mark(void)
 {
 	char	   *mark;
 
-	return scan_marks(InvalidOid, &mark);
+	return scan_settings(InvalidOid, ROLE_MARK_SETTING, &mark);
 }
 
 /* ------------------------------------------------------------------------

@@ -79,6 +79,9 @@ extern bool access_catch_up(void);
 /* Return a role's mark, or NULL. */
 extern char *role_mark(Oid role);
 
+/* Return the value from ALTER ROLE ... SET, without IN DATABASE; or NULL. */
+extern char *role_setting(Oid role, const char *name);
+
 /* List the roles that have one. */
 extern List *roles_with_mark(void);
 

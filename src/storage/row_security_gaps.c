@@ -18,8 +18,10 @@
 #include "lib/stringinfo.h"
 #include "miscadmin.h"
 #include "optimizer/paths.h"
+#include "storage/access_cache.h"
 #include "storage/table_shape.h"
 #include "utils/acl.h"
+#include "utils/builtins.h"
 #include "utils/catcache.h"
 #include "utils/lsyscache.h"
 #include "utils/rls.h"
@@ -97,7 +99,17 @@ role_and_members(Oid role)
 	return roles;
 }
 
-/* Append the members of a role.  BYPASSRLS declares that a member may read everything. */
+/* Tell whether a superuser has declared that a role may read around row security. */
+static bool
+is_accepted(Oid role)
+{
+	const char *value = role_setting(role, "store.allow_row_security_gap");
+	bool		is_on;
+
+	return has_bypassrls_privilege(role) || (value != NULL && parse_bool(value, &is_on) && is_on);
+}
+
+/* Append the members of a role. */
 static void
 append_members(StringInfo report, List **names, Oid role)
 {
@@ -108,7 +120,7 @@ append_members(StringInfo report, List **names, Oid role)
 	{
 		char	   *name = GetUserNameFromId(lfirst_oid(lc), true);
 
-		if (name == NULL || has_bypassrls_privilege(lfirst_oid(lc)))
+		if (name == NULL || is_accepted(lfirst_oid(lc)))
 			continue;
 		*names = lappend(*names, name);
 		if (report->len > MAX_REPORT_BYTES)
