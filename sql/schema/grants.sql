@@ -95,6 +95,14 @@ BEGIN
 			EXECUTE format('DROP POLICY %I ON store.%I', policy, tab);
 		END IF;
 	END LOOP;
+	IF NOT granted AND (verb, keys) IN (('write', false), ('read', true))
+		AND condition = store_internal.object_condition(NULL, NULL, NULL)
+		AND EXISTS (SELECT FROM pg_policy WHERE polrelid = 'store.raft_state'::regclass
+			AND polname = 'admin_' || substr(md5('true'), 1, 16) AND role = ANY (polroles))
+	THEN
+		RAISE WARNING 'role % remains an administrator, but has lost a part of that grant', role
+			USING HINT = 'Grant admin again to restore that part, or revoke admin to remove the rest.';
+	END IF;
 END
 $$;
 COMMENT ON FUNCTION store_internal.set_policy IS

@@ -26,6 +26,11 @@ SELECT statement, r.state, r.message, r.hint FROM unnest(ARRAY[
 	$$SELECT store.revoke_monitor('regress_heir')$$,
 	$$SELECT store.revoke_admin(NULL)$$]) AS statement, tests.refusal(statement) AS r;
 
+-- Revoking a part of the admin grant warns.  Revoking another grant does not.
+SELECT FROM store.grant_write('regress_keeper', namespace => 'kept');
+SELECT FROM store.revoke_write('regress_keeper', namespace => 'kept');
+SELECT FROM store.revoke_write('regress_keeper');
+
 -- The narrower grant remains, and a part that was revoked separately is no obstacle.
 SELECT FROM store.revoke_read('regress_keeper', origin => NULL);
 SELECT FROM store.revoke_admin('regress_keeper');

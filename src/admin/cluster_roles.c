@@ -33,6 +33,7 @@ typedef struct RoleRequest
 {
 	RoleRecord	wanted;
 	bool		adopts;
+	bool		switches_login; /* result: from certificate to password, or back */
 } RoleRequest;
 
 typedef struct AccessRequest
@@ -40,6 +41,7 @@ typedef struct AccessRequest
 	const char *role;
 	List	   *grants;			/* the named one first, and then its parts */
 	bool		hides_history;
+	bool		narrows_admin;	/* result of a revocation */
 } AccessRequest;
 
 /* ------------------------------------------------------------------------
@@ -140,6 +142,14 @@ make_grant(GrantKind access, const char *origin)
 	return grant;
 }
 
+/* The grants that come with the admin grant. */
+static List *
+admin_parts(void)
+{
+	return list_make3(make_grant(GRANT_MONITOR, NULL), make_grant(GRANT_WRITE, SQL_ORIGIN),
+					  make_grant(GRANT_READ, NULL));
+}
+
 static AccessRequest
 grant_arguments(FunctionCallInfo fcinfo)
 {
@@ -170,9 +180,7 @@ grant_arguments(FunctionCallInfo fcinfo)
 
 	request.grants = list_make1(grant);
 	if (grant->access == GRANT_ADMIN)
-		request.grants = list_make4(grant, make_grant(GRANT_MONITOR, NULL),
-									make_grant(GRANT_WRITE, SQL_ORIGIN),
-									make_grant(GRANT_READ, NULL));
+		request.grants = list_concat(request.grants, admin_parts());
 	return request;
 }
 
@@ -224,7 +232,7 @@ is_role_of_host(const char *name)
 static void
 put_role(AccessChange *change, void *arg)
 {
-	const RoleRequest *request = arg;
+	RoleRequest *request = arg;
 	const char *name = request->wanted.name;
 	RoleRecord *record = access_get_role(change->snapshot, name);
 
@@ -234,6 +242,8 @@ put_role(AccessChange *change, void *arg)
 							 psprintf("role \"%s\" exists, but the cluster does not manage it", name),
 							 "store.grant_access() can grant to it as it is. To have the cluster manage it, "
 							 "pass adopt => true, and then call store.adopt_role() on each member.");
+	request->switches_login = record != NULL && record->login != ROLE_OF_HOST &&
+		record->login != request->wanted.login;
 	change->takes_away = record != NULL;
 	change->needs_worker = true;
 	if (record == NULL)
@@ -317,14 +327,16 @@ add_grants(AccessChange *change, void *arg)
 static void
 remove_grants(AccessChange *change, void *arg)
 {
-	const AccessRequest *request = arg;
+	AccessRequest *request = arg;
 	const AccessGrant *named = linitial(request->grants);
 	RoleRecord *record = access_get_role(change->snapshot, request->role);
 	uint32		kinds = record != NULL ? role_grant_kinds(record) : 0;
 
 	if (record == NULL || find_grant(record, named) == NULL)
 		return;
-	if (named->access == GRANT_MONITOR && (kinds & (1 << GRANT_ADMIN)) != 0)
+	request->narrows_admin = (kinds & (1 << GRANT_ADMIN)) != 0 &&
+		find_grant(&(RoleRecord) {.grants = admin_parts()}, named) != NULL;
+	if (request->narrows_admin && named->access == GRANT_MONITOR)
 		access_change_refuse(change, ERRCODE_INVALID_GRANT_OPERATION,
 							 psprintf("cannot revoke monitoring from administrator %s",
 									  quote_identifier(record->name)),
@@ -371,6 +383,13 @@ store_put_role(PG_FUNCTION_ARGS)
 		refuse_argument("invalid argument \"public_key\"",
 						"Pass the result of store.public_key(), and no password.");
 	has_changed = access_change_make(put_role, &request);
+	if (request.switches_login)
+		ereport(WARNING,
+				(role->login == ROLE_BY_PASSWORD ?
+				 errmsg("role \"%s\" can no longer log in to SQL with a certificate", role->name) :
+				 errmsg("role \"%s\" can no longer log in with a password", role->name),
+				 errdetail("A role has either a password or a certificate login."),
+				 errhint("To use both, create a second role. To undo this, call store.put_role() again.")));
 	error_context_stack = hiding.previous;
 	PG_RETURN_BOOL(has_changed);
 }
@@ -408,10 +427,17 @@ Datum
 store_revoke_access(PG_FUNCTION_ARGS)
 {
 	AccessRequest request;
+	bool		has_changed;
 
 	access_change_check("store.revoke_access()");
 	request = grant_arguments(fcinfo);
-	PG_RETURN_BOOL(access_change_make(remove_grants, &request));
+	has_changed = access_change_make(remove_grants, &request);
+	if (has_changed && request.narrows_admin)
+		ereport(WARNING,
+				(errmsg("role %s remains an administrator, but has lost a part of that grant",
+						quote_identifier(request.role)),
+				 errhint("Grant admin again to restore that part, or revoke admin to remove the rest.")));
+	PG_RETURN_BOOL(has_changed);
 }
 
 static void

@@ -197,6 +197,22 @@ like(while_lagging(q{store.put_role('app', 'new password')}, $late, put('shop', 
 is(sql($one, q{SELECT count(*) FROM store.resources WHERE name = 'c'}), 0, 'before it writes');
 ok($open->answer->{closed}, 'an idle one is ended too');
 
+# Changes that take away more than they say.
+sub warning_of { my ($calls) = @_; return ($one->psql('postgres', "SELECT $calls"))[2] }
+
+is( warning_of(q{store.put_role('chief'), store.grant_access('chief', 'admin'),
+	store.grant_access('chief', 'read'), store.revoke_access('chief', 'read')}),
+	'', "revoking an administrator's other grant is silent");
+like(warning_of("store.revoke_access('chief', $_)"), qr/WARNING:.*remains[ ]an[ ]administrator/x,
+	"revoking its $_ warns")
+  for q{'write'}, q{'read', origin => NULL};
+is(warning_of(q{store.revoke_access('chief', 'admin')}), '', 'revoking the rest does not');
+like(warning_of(q{store.put_role('chief', 'one')}), qr/WARNING:.*no[ ]longer.*certificate/x,
+	'a password that ends a certificate login warns');
+is(warning_of(q{store.put_role('chief', 'two')}), '', 'another password does not');
+like(warning_of(q{store.put_role('chief')}), qr/WARNING:.*no[ ]longer.*password/x,
+	'but losing it does');
+
 # A member that was down gets everything, also from a Raft snapshot.
 my $ROLES = q{SELECT rolname, rolcanlogin, rolpassword, array(SELECT roleid::regrole::text
 		FROM pg_auth_members WHERE member = r.oid ORDER BY 1)

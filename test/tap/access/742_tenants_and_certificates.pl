@@ -188,6 +188,14 @@ fails(\@password, 1, qr/privileged/x, 'or for a privileged one');
 succeeds([qw(grant dba monitor --create)], '--create');
 is(sql(b => q{SELECT pg_has_role('dba', 'store_certificate_users', 'MEMBER')}),
 	'f', 'does not make a role with a password need a certificate');
+for my $role ([ 'switched', '--create' ], [ 'switched_here', '--create', '--local' ])
+{
+	my ($name, $create, @local) = @$role;
+
+	succeeds([ 'grant', $name, 'monitor', $create, @local ], "$name logs in with a certificate");
+	fails([ 'grant', $name, 'monitor', @local, '--password-stdin', \"new\n" ],
+		0, qr/no[ ]longer.*certificate/x, 'a password warns that this ends');
+}
 fails([qw(grant pg_monitor read -n shop)], 0, qr/is[ ]local/x, 'a grant to a predefined role');
 like(succeeds([qw(grant --list pg_monitor)], 'the list'), qr/read.*shop\s+local/x, 'shows it');
 succeeds([qw(grant pg_monitor read -n shop --revoke)], 'its revocation');

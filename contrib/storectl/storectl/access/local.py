@@ -23,6 +23,11 @@ HOLDINGS = """
     UNION SELECT 'setting ' || unnest(setconfig) FROM pg_db_role_setting, r WHERE setrole = r.oid
 """
 HAS_PASSWORD = "SELECT rolpassword IS NOT NULL FROM pg_authid WHERE rolname = %s"
+USES_CERTIFICATE = """
+    SELECT pg_has_role(oid, to_regrole(%s), 'MEMBER')
+        AND NOT pg_has_role(oid, to_regrole(%s), 'MEMBER')
+    FROM pg_roles WHERE rolname = %s
+"""
 IS_PRIVILEGED = """
     SELECT true FROM pg_roles AS r JOIN pg_roles AS g ON pg_has_role(r.oid, g.oid, 'MEMBER')
     WHERE r.rolname = %s AND (g.rolsuper OR g.rolcreaterole OR g.rolreplication) LIMIT 1
@@ -94,6 +99,9 @@ def check_takeover(sessions: dict[str, Session], role: str) -> None:
             continue
         hint = "Choose another name. To change that role's password, use ALTER ROLE."
         raise CommandError(f'role "{role}" {problem}', hint)
+    groups = CERTIFICATE_GROUP, PASSWORD_GROUP
+    if any(session.value(USES_CERTIFICATE, *groups, role) for session in having.values()):
+        warn(f'with a password, role "{role}" can no longer log in to SQL with a certificate')
 
 
 def change(
