@@ -143,6 +143,10 @@ put_objects();
 is_named($_) for $cluster->nodes;
 StoreCluster::has_problem($_, 'index_stopped', $_->name . ': the log has no indexes but its own',
 	objects => qr/\bby_term_\d$/) for $cluster->nodes;
+my $terms = 'SELECT count(*) FILTER (WHERE term > 0) = (SELECT count(*) FROM store.raft_log_0
+	WHERE term > 0) FROM store.raft_log_0';
+is($_->safe_psql('postgres', "SET enable_seqscan = off; $terms"),
+	't', $_->name . ': a query on the log misses no entry') for $cluster->nodes;
 
 for my $writer (@writers)
 {

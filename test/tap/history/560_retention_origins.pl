@@ -77,6 +77,10 @@ is(sql($node, $RULES, 'operator'),
 	'Lease:/green:t:{} Map:f:{/blue} Rare:/blue:t:{} /green:t:{}', 'store.retention');
 is(sql($node, $RULES, $_), 'Lease:/green:t:{} Map:f:{} /green:t:{}', "$_ sees no other origin")
   for qw(green green_keys);
+sql($node, q{CREATE ROLE shop LOGIN; SELECT store.grant_read('shop', namespace => 'shop')});
+is(sql($node, q{SELECT count(*) FROM store.objects WHERE kind = 'HistoryRetention'}, $_),
+	0, "$_ cannot read the rules as resources")
+  for qw(green shop);
 my $STARTS = q{SELECT count(DISTINCT store.history_start('Map', origin))
 	FROM unnest('{/green,/unknown,sql,NULL}'::text[]) AS origin};
 cmp_ok(sql($node, $STARTS), '>', 1, 'origins have different starts');
