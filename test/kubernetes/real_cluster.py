@@ -92,7 +92,7 @@ class RecordedCase(unittest.TestCase):
 
         def is_past():
             done = subprocess.run(
-                ["storectl", "history", "--json", "--since=2s"], capture_output=True, check=True
+                ["storectl", "history", "--json", "--since=2s"], capture_output=True, check=False
             )
             return not any(each["change"] for each in json.loads(done.stdout)["changes"])
 
@@ -100,7 +100,8 @@ class RecordedCase(unittest.TestCase):
         return now()
 
     def changes_since(self, start, *flags):
-        document = json.loads(storectl("history", "--json", f"--since={start}", *flags).stdout)
+        done = storectl("history", "--json", f"--since={start}", *flags, status=None)
+        document = json.loads(done.stdout)
         return list(dict.fromkeys(each["change"] for each in document["changes"] if each["change"]))
 
     def only_change(self, start, *flags):

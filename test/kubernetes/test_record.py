@@ -32,7 +32,7 @@ class Recording(unittest.TestCase):
         self.cluster.kubectl("create", "configmap", name, "-n", namespace or self.name)
 
     def await_history(self, text, *flags):
-        return until(lambda: text in storectl("history", *flags).stdout)
+        return until(lambda: text in storectl("history", *flags, status=None).stdout)
 
     def sql(self, query):
         return run("psql", local_store.start(settings.home()), "-XAtc", query).stdout
@@ -62,6 +62,8 @@ class Recording(unittest.TestCase):
         run("kubectl", f"--kubeconfig={path}", "config", "use-context", "elsewhere")
         self.create("first")
         self.await_history(f"ConfigMap {self.name}/first")
+        storectl("history")
+        storectl("history", "--since=8h")
         self.assertEqual(self.status(), "recording")
 
         # Neither a repetition nor a mistake disturbs the process.
@@ -82,7 +84,8 @@ class Recording(unittest.TestCase):
         self.assertEqual(self.status(), "stopped")
         self.create("second")
         self.cluster.kubectl("delete", "configmap", "first", "kube-root-ca.crt", "-n", self.name)
-        self.assertRegex(storectl("history").output, r"(?s)\A(?!.*second).*recording is stopped")
+        output = storectl("history", status=4).output
+        self.assertRegex(output, r"(?s)\A(?!.*second).*recording is stopped")
         self.assertIn("30 days", storectl("record", "--origin=/test", "--keep=30d").stdout)
         self.await_history("second")
         changes = json.loads(storectl("history", "--json").stdout)["changes"]
@@ -200,6 +203,17 @@ class Recording(unittest.TestCase):
         self.assertFalse((settings.home() / "store").exists())
         storectl("record", "--remove", "--yes")
         self.assertEqual(settings.recordings(), [])
+
+    def test_a_period_before_a_recording_in_an_older_store(self):
+        put = """SELECT store.put('{"apiVersion": "v1", "kind": "A", "metadata": {"name": "a"}}')"""
+        self.sql(put)
+        self.sql("SELECT store.compact(store.barrier())")
+        storectl("record", "--secrets=none")
+        self.assertIn("no earlier history", storectl("history", "--since=8h").output)
+        self.create("first")
+        self.await_history("first")
+        self.sql("SELECT store.compact(store.barrier())")
+        storectl("history", "--since=8h", status=4)
 
     def test_root_and_damaged_settings(self):
         with patch.object(os, "getuid", lambda: 0):

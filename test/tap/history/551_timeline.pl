@@ -98,6 +98,9 @@ storectl(qw(grant guest read --create --origin /r/));
 like(history(qw(guest pod/a -n shop --origin /r)), qr/^0\n.*DELETED/s, 'and for grant');
 is(changes(@night, qw(--limit 2)), 'c db incomplete', '--limit keeps the newest writes');
 
+like(history('oncall', @night, qw(--limit 2)), qr/^4\n.*--limit/s, 'and fails in part');
+like(history(qw(oncall -n shop --since 999d)), qr/^0\n/, 'a time before the store existed');
+
 like(history('oncall', qw(-n shop --all --html), $file), qr/^0\nWrote /, '--html');
 like(slurp_file($file), qr/\A(?!.*aHVudGVy).*password: changed/s, 'the page hides Secrets');
 like(history('oncall', qw(secret/db -n shop --html), $file), qr/ 2 changes/, 'of one object');
@@ -108,6 +111,7 @@ my @quiet = ('--since', sql('SELECT now()'), qw(-n shop));
 is(history('oncall', @quiet), "0\nNo changes.\n", 'a quiet period');
 for my $case (
 	[ [ viewer => @quiet ], qr/^0\n$PARTIAL.*cannot read Secret objects/s ],
+	[ [ viewer => @quiet, '--kind=cm,secret' ], qr/^4\n$PARTIAL.*cannot read Secret objects/s ],
 	[ [ tenant => @quiet ], qr/^0\n$PARTIAL.*not all of API servers/s ],
 	[ [qw(tenant -n bank)], qr/^1\n.*permission denied to read objects in namespace "bank"/ ],
 	[ [qw(oncall -n shpo)], qr/^0\n$PARTIAL.*no such object is stored/s ],
@@ -120,12 +124,16 @@ for my $case (
 
 sql(q{SELECT put('store/mirror:/r/', '{"phase": "following", "synced_at": 1700000000}'::text)});
 like(history('oncall', @quiet),
-	qr{$PARTIAL, among the kinds that are mirrored.*"/r/" has a gap \(stalled\)}s, 'a dead mirror');
+	qr{^4\n$PARTIAL, among the kinds that are mirrored.*"/r/" has a gap \(stalled\)}s,
+	'a dead mirror');
+like(history(qw(oncall pod/a -n shop)), qr/^4\n.*DELETED.*stalled/s, 'also for one object');
+like(history(qw(oncall cm/c -n shop)), qr/^0\n/, 'unless that has another origin');
 is(history('oncall', @quiet, qw(--origin sql)), "0\nNo changes.\n", 'concerns only its origin');
 sql(q{SELECT del('store/mirror:/r/'), etcd('KV/Put', ARRAY[
 	pb(1, 'store/mirror:/r/\000kinds/pods/'::text) || pb(2, '[["", "v1", "Pod"]]'::text)])});
-like(history('oncall', @quiet), qr/$PARTIAL.*does not copy .* Role, RoleBinding, Secret/s,
+like(history('oncall', @quiet), qr/^0\n$PARTIAL.*does not copy .* Role, RoleBinding, Secret/s,
 	'the kinds that a mirror lacks');
+like(history('oncall', @quiet, '--kind=role'), qr/^4\n.*does not copy/s, 'if one is asked for');
 sql(q{SELECT etcd('KV/DeleteRange', ARRAY[pb(1, 'store/mirror:/r/\000kinds/pods/'::text)])});
 
 # A mirror writes the last objects of its initial copy with the record of that gap.
@@ -143,7 +151,10 @@ like(
 sql(q{SELECT etcd('KV/DeleteRange', ARRAY[pb(1, 'store/mirror:/m/\0000'::text)])});
 
 sql(q{SELECT store.compact(store.barrier())});
-like(history('oncall', @night), qr/$PARTIAL.*changes before .* are missing/s, 'after compaction');
+like(history('oncall', @night), qr/^4\n$PARTIAL.*changes before .* are missing/s,
+	'after compaction');
+like(history(qw(oncall -n shop)), qr/^0\n.*changes before/s, 'all that is retained is no failure');
+like(history(qw(oncall -n shop --until), $night[1]), qr/^4\n/, 'unless the period ends before it');
 
 sql(q{SELECT store.retain('ConfigMap', '1 day');
 	SELECT store.retain(NULL, '1 day', origin => '/r', except_kinds => '{Event,Job}')});
@@ -158,7 +169,7 @@ $node->poll_query_until('postgres',
   or die 'the history does not expire';
 like(
 	history('oncall', @later),
-	qr/^0\nConfigMap c\n  deleted\n.*ConfigMap: for the whole period\n.*other kinds: only since/s,
+	qr/^4\nConfigMap c\n  deleted\n.*ConfigMap: for the whole period\n.*other kinds: only since/s,
 	'retention by kind');
 is(changes(@later, qw(--kind cm)), 'c', 'a retained kind is complete');
 like(

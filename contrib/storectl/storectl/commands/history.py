@@ -8,6 +8,8 @@ Without TYPE/NAME, changes are grouped by owner or Helm release, each with its I
 "storectl undo".  Lines with "!" show changes of health.  Other status updates and the routine
 work of controllers are only counted.  With TYPE/NAME, every changed field of that object is
 listed.  The values of Secrets are hidden.
+
+The exit status is 4 if changes that were asked for are missing.  A warning says why.
 """
 
 import json
@@ -27,7 +29,7 @@ from psycopg2.extensions import AsIs
 from storectl import arguments
 from storectl.database import Row, Session, connect, describe
 from storectl.errors import CommandError, Exit
-from storectl.history import page, report, text
+from storectl.history import coverage, page, report, text
 from storectl.history.query import Query, Selection, bind
 from storectl.history.subject import (
     TIME_HELP,
@@ -182,7 +184,21 @@ def print_styled(options: Namespace, styled: Iterable[tuple[int, str]]) -> None:
         print_line(line, style if color else PLAIN)
 
 
-def show_fields(session: Session, options: Namespace) -> None:
+def has_gap(
+    session: Session, target: Target, origins: Iterable[str | None], period: list[str | None]
+) -> bool:
+    """The server has warned of the gaps."""
+    (row,) = session.rows(PERIOD, *period)
+    selections = [Selection(target.namespace, target.kind.group, target.stored_kinds, target.name)]
+    queries = (
+        Query("", selections, origin, None, row["since"], row["until"], None, shows_noise=False)
+        for origin in origins
+    )
+    return any(gap.loses_changes for each in queries for gap in coverage.mirror_gaps(session, each))
+
+
+def show_fields(session: Session, options: Namespace) -> bool:
+    """Return whether changes are missing."""
     target = resolve_target(session, options)
     visibility = Visibility(session, target.scope(options.origin))
     period = [resolve_time(session, text) for text in (options.since, options.until)]
@@ -201,13 +217,14 @@ def show_fields(session: Session, options: Namespace) -> None:
         changes = [concealed(row, is_secret=is_secret) for row in changes]
     if options.json:
         print_document("[" + ",\n ".join(map(as_json, changes)) + "]\n")
-        return
-    if not changes:
+    elif changes:
+        print_styled(options, lines(changes, full=options.full))
+    else:
         query, kind = "SELECT %s FROM text(%s) AS k", target.kind.name
         starts = (session.value(query, history_start(session, each), kind) for each in origins)
         since = period[0] or max(starts)
         progress(f"No changes found for {target} since {since}.")
-    print_styled(options, lines(changes, full=options.full))
+    return has_gap(session, target, origins, period)
 
 
 def select(session: Session, options: Namespace) -> tuple[str, list[Selection]]:
@@ -239,7 +256,8 @@ def period(session: Session, options: Namespace) -> tuple[datetime | None, datet
     return row["since"], row["until"]
 
 
-def show_timeline(session: Session, options: Namespace, warnings: list[str]) -> None:
+def show_timeline(session: Session, options: Namespace, warnings: list[str]) -> bool:
+    """Return whether changes are missing."""
     # A write has the time of its submission, so fix the period before select() waits for it.
     since, until = period(session, options)
     title, selections = select(session, options)
@@ -264,6 +282,7 @@ def show_timeline(session: Session, options: Namespace, warnings: list[str]) -> 
         print_styled(options, text.lines(result, full=options.full))
     for warning in result.warnings:
         warn(warning)
+    return result.is_partial
 
 
 def run(options: Namespace) -> Exit:
@@ -284,9 +303,10 @@ def run(options: Namespace) -> Exit:
         options.namespace = "default"
     warnings = [STOPPED] if recording and recording.process() is None else []
     if is_timeline:
-        show_timeline(connect(options), options, warnings)
+        is_partial = show_timeline(connect(options), options, warnings)
     else:
-        show_fields(connect(options), options)
+        is_partial = show_fields(connect(options), options)
         for warning in warnings:
             warn(warning)
-    return Exit.OK
+    # For a period that has an end, the mirror's gap tells whether the stop concerns it.
+    return Exit.DEGRADED if is_partial or (warnings and not options.until) else Exit.OK

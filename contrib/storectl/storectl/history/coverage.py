@@ -6,6 +6,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 
 from storectl.database import Session
+from storectl.history.changes import DELAY
 from storectl.history.query import Query, bind, can_select
 from storectl.history.subject import has_origin_rules
 from storectl.visibility import Access, Scope, Visibility
@@ -15,6 +16,12 @@ MAX_NAMED = 8  # kinds, or gaps, in a warning
 # Mirrors skip some kinds as a rule.  These are the ones that a reader counts on.
 ESSENTIAL_KINDS = """ConfigMap CronJob DaemonSet Deployment Ingress Job NetworkPolicy
     PersistentVolumeClaim Pod Role RoleBinding Secret Service ServiceAccount StatefulSet""".split()
+
+# These mark where the user has begun or ended a copy, or only change the dates of its writes.
+HARMLESS_GAPS = {
+    *("initial copy", "new kind", "removed", "removed kind"),
+    *("delay", "split transaction", "unverified"),
+}
 
 PRESENT = """
     SELECT DISTINCT {origin} AS origin, api_group, kind FROM store.{table}
@@ -53,6 +60,15 @@ def overlaps(prefix: str, origin: str) -> bool:
     return any(path.startswith(prefix) or prefix.startswith(path) for path in paths)
 
 
+class Loss(str):
+    """A warning that changes which the query asks for are missing.
+
+    Other warnings describe the limits of a query that names no period or no kinds.
+    """
+
+    __slots__ = ()
+
+
 @dataclass(frozen=True)
 class Gap:
     prefix: str
@@ -63,6 +79,16 @@ class Gap:
     following: int | None  # the first revision after it
     api_group: str | None = None
     kind: str | None = None  # None stands for all kinds
+
+    @property
+    def is_brief_relist(self) -> bool:
+        """A kind is relisted whenever its definition changes, but only for a moment."""
+        duration = self.until - self.since if self.since and self.until else DELAY
+        return self.reason == "relist" and duration < DELAY
+
+    @property
+    def loses_changes(self) -> bool:
+        return not (self.is_brief_relist or self.reason in HARMLESS_GAPS)
 
     def concerns(self, group: str | None, kind: str) -> bool:
         return self.kind is None or (self.api_group, self.kind) == (group, kind)
@@ -126,7 +152,8 @@ def unmirrored_warnings(session: Session, query: Query, origins: set[str]) -> It
         # If the query names kinds, a mirror may have no selected object for this very reason.
         is_relevant = query.origin in (None, origin) and (origin in origins or query.names_kinds)
         if is_relevant and (missing := sorted(wanted - set(row["kinds"]))):
-            yield f'mirror "{row["prefix"]}" does not copy these kinds: {", ".join(missing)}'
+            text = f'mirror "{row["prefix"]}" does not copy these kinds: {", ".join(missing)}'
+            yield Loss(text) if query.names_kinds else text
 
 
 def merged(gaps: list[Gap]) -> list[Gap]:
@@ -168,7 +195,11 @@ def grant_warnings(session: Session, query: Query) -> list[str]:
             scopes.append(Visibility(session, Scope(kind, each.namespace, group, query.origin)))
     if all(scope.access is Access.NONE for scope in scopes):
         raise scopes[0].denial()
-    return [caveat for scope in scopes if (caveat := scope.caveat())]
+    return [
+        Loss(caveat) if query.names_kinds and scope.access is Access.NONE else caveat
+        for scope in scopes
+        if (caveat := scope.caveat())
+    ]
 
 
 def known_kinds(session: Session, query: Query) -> set[tuple[str, str]]:
@@ -205,6 +236,20 @@ class Retention:
             start = session.value(str(bind(session, statement, kind=kind, origin=origin)))
             is_late = start and (query.since is None or start > query.since)
             self.missing_before[origin, kind] = start if is_late else None
+
+    def has_expired(self, session: Session, query: Query) -> bool:
+        """Nothing has expired from a mirror whose history still reaches its initial copy."""
+        gaps = gaps_of(session, query.origin) if query.reads_keys(session) else []
+        copies = [gap for gap in gaps if gap.reason == "initial copy"]
+        return any(
+            start > (query.since or query.until)
+            and not any(
+                origin and overlaps(copy.prefix, origin) and start <= (copy.until or start)
+                for copy in copies
+            )
+            for (origin, _), start in self.missing_before.items()
+            if start
+        )
 
     def warning(self) -> str | None:
         starts = self.missing_before

@@ -41,6 +41,7 @@ class Report:
     hidden: dict[Noise, int]
     warnings: list[str]  # why changes can be missing
     has_mirror: bool = False
+    is_partial: bool = False  # changes that the query asks for are missing
 
     @property
     def heading(self) -> str:
@@ -143,8 +144,8 @@ def arrange(session: Session, collector: Collector) -> dict[Identity, list[Entry
     return dict(lanes)
 
 
-def omission(reason: str, newest: datetime) -> str:
-    return (
+def omission(reason: str, newest: datetime) -> coverage.Loss:
+    return coverage.Loss(
         f"changes until {timestamp(newest)} are missing: {reason}."
         f' Narrow the query, or continue with --until "{newest}"'
     )
@@ -159,8 +160,9 @@ def build(session: Session, query: Query) -> Report:
         known = coverage.known_kinds(session, query)
         if not known:
             warnings.append("no such object is stored, now or in the history")
-        if retention := coverage.Retention(session, query, known).warning():
-            warnings.append(retention)
+        retention = coverage.Retention(session, query, known)
+        if warning := retention.warning():
+            warnings.append(warning)
         gaps = coverage.mirror_gaps(session, query)
         warnings += coverage.gap_warnings(gaps)
         origins = {origin for origin, _ in known}
@@ -178,4 +180,9 @@ def build(session: Session, query: Query) -> Report:
         has_mirror = coverage.has_mirror(session, origins)
         assign_changes(session, collector)
         lanes = arrange(session, collector)
-        return Report(query, lanes, dict(+collector.hidden), warnings, has_mirror)
+        is_partial = (
+            any(isinstance(warning, coverage.Loss) for warning in warnings)
+            or any(gap.loses_changes for gap in gaps)
+            or retention.has_expired(session, query)
+        )
+        return Report(query, lanes, dict(+collector.hidden), warnings, has_mirror, is_partial)

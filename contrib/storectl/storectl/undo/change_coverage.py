@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from storectl.database import Session
-from storectl.history.changes import DELAY, Change
+from storectl.history.changes import Change
 from storectl.history.coverage import Gap, gaps_of
 from storectl.history.subject import HistoryCatalog, Target
 from storectl.kube import helm
@@ -62,14 +62,10 @@ def lacks_of_namespace(
 
 
 def is_lossy(gap: Gap, change: Change) -> bool:
-    """Late writes have lost the times and the order from which changes are inferred.
-
-    A kind is relisted whenever its definition changes, but only for a moment.
-    """
+    """Late writes have lost the times and the order from which changes are inferred."""
     if gap.reason == "delay":
         return len(change.facts) > 1 or bool(change.facts[0].release or change.facts[0].record)
-    is_brief = gap.reason == "relist" and gap.since and gap.until and gap.until - gap.since < DELAY
-    return not (is_brief or gap.reason in completeness.LOSSLESS_GAPS)
+    return not (gap.is_brief_relist or gap.reason in completeness.LOSSLESS_GAPS)
 
 
 def lacks(
