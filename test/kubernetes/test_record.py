@@ -105,6 +105,7 @@ class Recording(unittest.TestCase):
         storectl("record", "--origin=/second", other, "--secrets=none")
         storectl("record", "--remove", "--yes", status=2)
         storectl("record", "--remove", "--yes", "--origin=/test")
+        self.assertIn("remain: /second", storectl("record", "--remove", "--origin=/test").output)
         self.assertEqual(self.sql("SELECT origin FROM store.retention"), "/second\n")
         dsn = f"--dsn={local_store.start(settings.home())}"
         self.assertRegex(storectl("history", dsn, "-A", "--since=1m").stdout, "of a removed mirror")

@@ -27,8 +27,8 @@ from runbook import ATTEMPTS, KILL_PROBABILITY, NEVER, STEPS, Runbook
 from waiting import holds_within, wait_until
 
 N_STEPS = 10
-# What a command says if an attempt that was killed has done its job.
-ALREADY_DONE = ("has no such grant", "the cluster has no role")
+# What a repeated revocation says if a wider grant remains.
+ALREADY_DONE = "another one gives it this access"
 # Together these exceed the size from which a deletion runs beside other writes.
 BULK_KEYS, BULK_BYTES = 6, 400_000
 
@@ -83,7 +83,7 @@ class Episode:
             is_killed = attempt < ATTEMPTS and self.choices.random() < KILL_PROBABILITY
             kill_at = self.choices.randint(1, STEPS[words[0]]) if is_killed else NEVER
             result = self.runbook.run(*words, kill_at=kill_at)
-            if result.code == 0 or (attempt and any(t in result.output for t in ALREADY_DONE)):
+            if result.code == 0 or (attempt and ALREADY_DONE in result.output):
                 return
         raise Violation("progress", f"storectl {' '.join(words)} keeps failing: {result.output}")
 

@@ -59,7 +59,7 @@ fails([ qw(grant app), @{ $_->[0] } ], $_->[1], $_->[2], "@{ $_->[0] } is refuse
   for [ [qw(write --any-origin)], 2, qr/--any-origin does not apply/ ],
   [ [qw(read --api-group v1)], 2, qr/not an API group/ ],
   [ [qw(write --api-group apps/v1)], 2, qr/not an API group/ ],
-  [ [qw(read --api-group v1 --revoke)], 1, qr/no such grant/ ],
+  [ [qw(read --api-group v1 --revoke)], 0, qr/no such grant/ ],
   [ [qw(read-keys --hex --key 0g)], 2, qr/not hexadecimal/ ],
   [ [qw(peer --member other)], 1, qr/not a member/ ],
   [ [qw(peer --member 99)], 1, qr/not a member/ ],
@@ -67,8 +67,26 @@ fails([ qw(grant app), @{ $_->[0] } ], $_->[1], $_->[2], "@{ $_->[0] } is refuse
   [ [qw(peer --revoke)], 2, qr/DROP OWNED/ ],
   [ [qw(backup --local)], 1, qr/cannot be a local grant/ ],
   [ [qw(read --list)], 2, qr/take no access/ ],
-  [ [qw(admin --revoke)], 1, qr/no such grant/ ];
+  [ [qw(admin --revoke)], 0, qr/no such grant/ ];
 is(sql($ACCESS), $before, 'a refusal changes nothing');
+
+# A removal can be repeated.  It fails only if the role evidently keeps the access.
+for my $stored ([], ['--local'])
+{
+	my @grant = ('grant', @$stored ? 'here' : 'everywhere', @$stored);
+
+	succeeds([ @grant, '--create', @$_ ], "@grant @$_")
+	  for [qw(read -n shop)], [qw(read -n bank)], [qw(read-keys --prefix /a/)];
+	succeeds([ @grant, qw(read -n bank --revoke) ], 'a revocation');
+	fails([ @grant, @$_, '--revoke' ], 0, qr/keeps these grants: read --namespace shop/, "no @$_")
+	  for [qw(read -n bank)], [qw(read -n shop --kind Secret)], [qw(read-keys --prefix /b/)];
+	fails([ @grant, @$_, '--revoke' ], 1, qr/another one gives it this access/, "part of @$_")
+	  for [qw(read -n shop --kind Pod)], [qw(read-keys --prefix /a/b/)];
+	fails([ qw(grant mistyped read --revoke), @$stored ], 1, qr/does not exist/, 'no such role');
+}
+succeeds([qw(grant everywhere --drop)], 'a role is dropped');
+fails([qw(grant everywhere --drop)], 0, qr/has no role/, 'and that is repeated');
+fails([qw(grant here --drop)], 1, qr/local grants/, 'a role with local grants is not dropped');
 
 sql('ALTER DATABASE postgres SET default_transaction_read_only = on');
 succeeds([qw(grant app monitor)], "the database's owner cannot make storectl read-only");

@@ -186,6 +186,6 @@ succeeds([ @uninstall, '--yes' ], 'uninstall');
 $host->_update_pid(1);
 is_deeply(server_state(), $before, 'the server is as it was');
 all_work('after the removal');
-fails([ @uninstall, '--yes' ], 1, qr/found\ no\ server/x, 'there is nothing left to remove');
+like(succeeds([ @uninstall, '--yes' ], 'a repetition'), qr/no\ store/x, 'finds nothing to remove');
 
 done_testing();

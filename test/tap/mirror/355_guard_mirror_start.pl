@@ -32,7 +32,8 @@ refuses($state, [qw(mirror --remove --yes --prefix=store/)], 2, qr/overlap/,
 	'a prefix that covers the checkpoints');
 refuses($state, [qw(mirror --remove --yes --prefix=store/mirror:/)], 2, qr/overlap/,
 	'a prefix among the checkpoints');
-refuses($state, [qw(mirror --remove --yes --origin=/green)], 1, qr/no mirror/, 'ordinary keys');
+like(refuses($state, [qw(mirror --remove --yes --origin=/green)], 0, qr//, 'ordinary keys'),
+	qr/no mirror/, 'there is nothing to remove');
 $cluster->certify('stranger', issuer => '', is_ca => 1);
 refuses($state, [ @blue, '--from-ca', $cluster->file('stranger.crt') ],
 	3, qr/failed to connect/, 'a source with an untrusted certificate');

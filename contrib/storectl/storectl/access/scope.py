@@ -63,5 +63,19 @@ class Grant:
             return self.key.startswith(prefix) and NO_END != end <= prefix_end(prefix)
         return self.origin not in (None, "sql") and f"{self.origin}/".encode().startswith(prefix)
 
+    def covers(self, other: "Grant") -> bool:
+        """Tell whether this grant allows all that another one of the same access does."""
+        if (self.role, self.access) != (other.role, other.access):
+            return False
+        if self.access in OF_KEYS:
+            end, other_end = (g.range_end or prefix_end(g.key) for g in (self, other))
+            return self.key <= other.key and (end == NO_END or NO_END != other_end <= end)
+        return (
+            self.api_group in (None, other.api_group)
+            and self.namespace in (None, other.namespace)
+            and (self.kind == other.kind or (self.kind is None and other.kind != "Secret"))
+            and (self.origin == other.origin or (self.origin is None and other.origin != "sql"))
+        )
+
     def __str__(self) -> str:
         return f"{self.role} {self.access} {self.scope}".rstrip()

@@ -207,7 +207,7 @@ class Members:
     def conclude_local(self, verb: str, done: list[str]) -> Exit:
         missing, unreachable = self.missing(), self.unreachable
         result = {verb: done, "unreachable": unreachable, "missing": missing}
-        report(self.options, result, f"{verb} on {', '.join(done)}")
+        report(self.options, result, f"{verb} on {', '.join(done) or 'no member'}")
         if missing:
             hint = (
                 f'Run "storectl init" or "storectl member remove" for {", ".join(missing)},'
@@ -232,9 +232,26 @@ class Members:
         return Exit.OK
 
 
-def no_such_grant(role: str) -> CommandError:
-    hint = 'Unless it is already revoked, use the options that "storectl grant --list" shows.'
-    return CommandError(f'role "{role}" has no such grant on any member', hint)
+def grant_of(options: Namespace, scope: dict[str, object]) -> Grant:
+    named = {name: value for name, value in scope.items() if name != "access"}
+    return Grant(options.role, options.access, **named)  # type: ignore[arg-type]
+
+
+def check_already_revoked(members: Members, unwanted: Grant) -> None:
+    """A revocation that matches nothing is a repetition, unless it is evidently mistyped."""
+    role, sessions = unwanted.role, members.sessions.values()
+    if not any(local.has_role(session, role) for session in sessions):
+        raise CommandError(f'role "{role}" does not exist', 'See "storectl grant --list".')
+    held = set(replicated.grants(members.entry) if replicated.has_objects(members.entry) else ())
+    for session in sessions:
+        if session.version() not in ("0.1", "0.2"):
+            held |= conversion.local_grants(session)
+    message = f'role "{role}" has no such grant'
+    if wider := sorted(str(grant) for grant in held if grant.covers(unwanted)):
+        hint = f'To revoke that one, run "storectl grant {wider[0]} --revoke".'
+        raise CommandError(f"{message}, but another one gives it this access", hint)
+    kept = sorted(f"{g.access} {g.scope}".rstrip() for g in held if g.role == role)
+    warn(message + (f"; it keeps these grants: {', '.join(kept)}" if kept else ""))
 
 
 def change_locally(members: Members, function: str, scope: dict[str, object]) -> Exit:
@@ -253,7 +270,7 @@ def change_locally(members: Members, function: str, scope: dict[str, object]) ->
         local.check_takeover(sessions, role)
     done = local.change(sessions, role, function, scope, creates=creates, verifier=verifier)
     if not done:
-        raise no_such_grant(role)
+        check_already_revoked(members, grant_of(options, scope))
     if not options.revoke:
         local.warn_of_missing_password(sessions, role)
     return members.conclude_local("revoked" if options.revoke else "granted", done)
@@ -318,7 +335,9 @@ def revoke(members: Members, unwanted: Grant, function: str, scope: dict[str, ob
             replicated.settle(members.sessions.values())
             return members.conclude_local("revoked", done)
     if not was_replicated:
-        raise no_such_grant(role)
+        check_already_revoked(members, unwanted)
+        replicated.settle(members.sessions.values())
+        return members.conclude_local("revoked", [])
     return members.conclude("revoked")
 
 
@@ -344,8 +363,7 @@ def change(options: Namespace) -> Exit:
         return change_locally(members, function, scope)
     if not members.entry.is_superuser():
         raise CommandError("permission denied to change grants", SUPERUSER_HINT)
-    named = {name: value for name, value in scope.items() if name != "access"}
-    wanted = Grant(options.role, options.access, **named)  # type: ignore[arg-type]
+    wanted = grant_of(options, scope)
     members.entry.rows("SELECT store.barrier()")
     if options.revoke:
         return revoke(members, wanted, function, scope)
@@ -366,8 +384,11 @@ def drop(options: Namespace) -> Exit:
         hint = f'Use "storectl tenant delete {options.role}".'
         raise CommandError(f'role "{options.role}" is a tenant', hint)
     if not members.entry.value("SELECT store.drop_role(%s)", options.role):
-        hint = 'Unless it is already dropped, see "storectl grant --list".'
-        raise CommandError(f'the cluster has no role "{options.role}"', hint)
+        message = f'the cluster has no role "{options.role}"'
+        if any(local.has_grants(session, options.role) for session in members.sessions.values()):
+            hint = 'Revoke its local grants, which "storectl grant --list" shows.'
+            raise CommandError(f"{message}, but a member has one with local grants", hint)
+        warn(message)
     if record and record["login"] == "host":
         warn(f'role "{options.role}" belongs to each server, and keeps its login and local grants')
     elif record and record["login"] == "certificate":

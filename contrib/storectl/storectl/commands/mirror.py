@@ -145,6 +145,9 @@ def change(options: Namespace, name: str) -> None:
     from storectl.mirror.target import Conflict, Target
 
     target = Target(connect(options), options.destination)
+    if options.remove and not target.value:
+        report(options, {"removed": None}, f"there is no mirror of {name}")
+        return
     if not target.value:
         raise CommandError(f"there is no mirror of {name}", "See --status.")
     if options.reopen and target.state.source_prefix == API_SOURCE:

@@ -78,8 +78,8 @@ def list_quotas(options: Namespace) -> Exit:
 
 def remove_quota(options: Namespace) -> Exit:
     """Stop counting and limiting a prefix.  Its keys stay."""
-    if not open_session(options).value("SELECT store.remove_quota(%s)", options.prefix):
-        hint = 'Unless it is already removed, use the prefix that "storectl quota list" shows.'
-        raise CommandError("there is no such quota", hint)
-    report(options, {"removed": True}, "removed")
+    existed = open_session(options).value("SELECT store.remove_quota(%s)", options.prefix)
+    if not existed:
+        warn('there is no such quota; "storectl quota list" shows the prefixes')
+    report(options, {"removed": existed}, "removed" if existed else "nothing to remove")
     return Exit.OK

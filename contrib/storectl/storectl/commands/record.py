@@ -201,7 +201,7 @@ def named(options: Namespace) -> list[Recording]:
         if options.origin in (None, recording.origin)
         and options.context in (None, recording.context)
     ]
-    if not found:
+    if not (found or options.remove):
         raise CommandError("there is no such recording", 'Start one with "storectl record".')
     return found
 
@@ -254,7 +254,12 @@ def stop(options: Namespace) -> Exit:
 def remove(options: Namespace) -> Exit:
     from storectl.recording import recorder
 
-    recording, *others = named(options)
+    if not (found := named(options)):
+        kept = ", ".join(each.origin for each in settings.recordings())
+        warn("there is no such recording" + (f"; these remain: {kept}" if kept else ""))
+        report(options, {"removed": None}, "Nothing to remove.")
+        return Exit.OK
+    recording, *others = found
     if others:
         raise CommandError("there are several recordings", "Use --origin.", Exit.USAGE)
     confirm(options, f"This deletes the recording {recording.origin} with its history.")

@@ -61,6 +61,9 @@ def run(options: Namespace) -> Exit:
         raise CommandError("uninstall must run on the Linux machine of the member")
     server = creation.find_server(options.pgdata, options.bindir, None)
     path = removal.settings_file(server) if server else None
+    if server and not path and "store" not in server.setting("shared_preload_libraries"):
+        report(options, {"data_directory": server.data}, f"there is no store in {server.data}")
+        return Exit.OK
     if server is None or path is None:
         hint = "Name its data directory with --pgdata."
         if server is not None:
