@@ -1,15 +1,24 @@
 """Crash-safe file replacement."""
 
+import errno
 import os
 import tempfile
 from pathlib import Path
+
+
+def resolve(path: Path) -> Path:
+    """For a loop of symbolic links, Path.resolve() raises RuntimeError, or nothing from 3.13 on."""
+    real = Path(os.path.realpath(path))
+    if any(each.is_symlink() for each in (real, *real.parents)):
+        raise OSError(errno.ELOOP, os.strerror(errno.ELOOP), str(path))
+    return real
 
 
 def write_file(path: Path, content: bytes, mode: int = 0o600) -> bool:
     """Replace a file atomically, keeping its mode if it exists.  Tell whether it changed."""
     # Callers saw no file at "missing/../file", so it must not resolve to one.
     path.parent.stat()
-    path = path.resolve()
+    path = resolve(path)
     if path.exists():
         if path.read_bytes() == content:
             return False

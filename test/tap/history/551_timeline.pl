@@ -106,6 +106,11 @@ like(slurp_file($file), qr/\A(?!.*aHVudGVy).*password: changed/s, 'the page hide
 like(history('oncall', qw(secret/db -n shop --html), $file), qr/ 2 changes/, 'of one object');
 unlike(slurp_file($file), qr/aHVudGVy/, 'and hides them too');
 
+symlink "$file.loop", "$file.loop" or die "symlink: $!";
+like(join(' ', storectl(@$_, "$file.loop")), qr/^1  storectl: error: .*symbolic links/,
+	"@$_ to a loop of links")
+  for [qw(history --html)], [qw(snapshot save)];
+
 my $PARTIAL = qr/No changes in the part of the history that could be read/;
 my @quiet = ('--since', sql('SELECT now()'), qw(-n shop));
 is(history('oncall', @quiet), "0\nNo changes.\n", 'a quiet period');

@@ -164,6 +164,7 @@ is(blue(), $original, 'finishes the job');
 fails([ qw(quota set /blue/ --max-size 1GB), @admin ], 0, qr/--max-keys \s '153' .* removed/x,
 	'a limit is not dropped silently');
 fails([ qw(quota remove /blue), @admin ], 0, qr/no \s such \s quota/x, 'a mistyped removal warns');
+fails([ qw(snapshot save -), @admin ], 2, qr/standard \s output/x, 'a dash is no file name');
 succeeds([ qw(quota remove /blue/), @admin ], 'the quota is removed');
 
 # A mirror between other keys.  The tenant cannot read its checkpoint.

@@ -27,7 +27,7 @@ If a member is damaged or unavailable, the others are tried.  A snapshot without
 history neither replaces nor prunes one that has it.
 """
 
-from argparse import ArgumentParser, Namespace
+from argparse import ArgumentParser, ArgumentTypeError, Namespace
 from collections.abc import Iterator
 from contextlib import closing, suppress
 from dataclasses import replace
@@ -47,6 +47,7 @@ from storectl.cluster.refounding import Refounding
 from storectl.cluster.survey import check_unfinished
 from storectl.database import Session, connect
 from storectl.errors import SUPERUSER_HINT, CommandError, Exit
+from storectl.files import resolve
 from storectl.output import Table, confirm, progress, report, warn, with_progress
 
 # In the data directory.  Base backups skip files with this prefix.
@@ -82,11 +83,19 @@ RESTORED = """
 """
 
 
+def destination(text: str) -> Path:
+    """A snapshot is verified before it counts as saved, which a pipe does not allow."""
+    if text == "-":
+        raise ArgumentTypeError('cannot save to standard output; for a file named "-", use ./-')
+    return Path(text)
+
+
 def configure(parser: ArgumentParser) -> None:
     actions = parser.add_subparsers(title="actions", metavar="ACTION", required=True)
     for run in (save, status, restore):
         action = actions.add_parser(run.__name__, help=run.__doc__, description=run.__doc__)
-        action.add_argument("file", type=Path, nargs="?" if run is restore else None)
+        file_type = destination if run is save else Path
+        action.add_argument("file", type=file_type, nargs="?" if run is restore else None)
         if run is not status:
             text = "only the etcd keys with this prefix, which must end with a slash"
             action.add_argument("--prefix", type=arguments.tenant_prefix, help=text)
@@ -177,7 +186,7 @@ def save_from(session: Session, options: Namespace, path: Path) -> SnapshotFile:
 
 def save(options: Namespace) -> Exit:
     """Save a snapshot.  It replaces only an earlier snapshot of the same cluster."""
-    path = options.file.resolve()
+    path = resolve(options.file)
     is_dated = options.keep is not None
     if options.format == "etcd":
         if is_dated or options.history:

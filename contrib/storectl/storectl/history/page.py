@@ -12,7 +12,7 @@ from pathlib import Path
 from string import Template
 
 from storectl.errors import CommandError, Exit
-from storectl.files import write_file
+from storectl.files import resolve, write_file
 from storectl.history.entries import HEALTH
 from storectl.history.report import Report
 from storectl.history.text import symptom_of
@@ -88,7 +88,7 @@ def check_path(path: Path) -> None:
     """The file is replaced by a rename, which must not hit a device such as /dev/null."""
     if path.exists() and not path.is_file():
         raise CommandError(f'"{path}" is not a regular file', code=Exit.USAGE)
-    if not (path.parent.is_dir() and path.resolve().parent.is_dir()):
+    if not (path.parent.is_dir() and resolve(path).parent.is_dir()):
         raise CommandError(f'directory "{path.parent}" does not exist', code=Exit.USAGE)
     if path.is_file() and not is_replaceable(path):
         hint = "Choose another file, or remove this one."
