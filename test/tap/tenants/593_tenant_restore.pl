@@ -267,6 +267,7 @@ damage();
 refuses(\&everything, [ @restore, '-y', '--at', $_->[0] ], @$_[ 1, 2 ], "--at $_->[0]")
   for [ 'now', 2, qr/date/x ], [ '2999-01-01', 1, qr/future/x ],
   [ '2001-01-01', 1, qr/no \s time \s zone .* 00:00:00 [+-] .* before/sx ];
+fails([ @restore, qw(--dry-run --at 0s) ], 0, qr/repeat .* --at \s '\d{4}-/x, '--at a duration');
 my ($kept) = answer([ @restore, '--at', $then ], 'y',
 	sub { sql(q{SELECT put('/blue/many/1', 'x')}) })
   =~ /restore \s (\S+ [.] snapshot) \s instead/x;

@@ -111,7 +111,7 @@ def configure(parser: ArgumentParser) -> None:
         if run is restore:
             text = "the file is on the server already, which is faster than uploading it"
             action.add_argument("--on-server", action="store_true", help=text)
-            text = "with --prefix and no file: return to the state of this time in the history"
+            text = "with --prefix and no file: return to this time, or by a duration such as 10m"
             action.add_argument("--at", metavar="TIME", help=text)
             text = "with --prefix: only show the plan"
             action.add_argument("--dry-run", action="store_true", help=text)

@@ -32,6 +32,7 @@ from storectl.errors import CommandError, Exit
 from storectl.etcd.calls import EtcdCalls, FailedPrecondition, await_deletion, call, decode
 from storectl.etcd.client import shown
 from storectl.etcd.messages import Message, delete, pb, put
+from storectl.history.subject import resolve_time
 from storectl.keys import prefix_end
 from storectl.output import Table, confirm, progress, report, warn
 
@@ -256,6 +257,9 @@ def check_result(session: Session, plan: Plan, scope: Scope) -> None:
 def spool_past(session: Session, options: Namespace, path: Path) -> Scope:
     """Write the past to a file, because the restore itself may push it out of the history."""
     sources.check_readable(session, options.prefix)
+    if (time := resolve_time(session, options.at)) != options.at:
+        options.at = time
+        progress(f"to repeat this restore, use --at '{time}'")
     with session.connection, path.open("wb") as stream:
         session.rows("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
         scope, revision = sources.find_past(session, options.prefix, options.at)

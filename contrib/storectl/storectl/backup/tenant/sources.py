@@ -108,8 +108,8 @@ def origin_of(session: Session, prefix: bytes) -> str:
 def find_past(session: Session, prefix: bytes, time: str) -> tuple[Scope, int]:
     """Return what is known of a time, and its revision."""
     if not re.match(r"\d{4}-\d\d-\d\d", time):
-        hint = "Write it like '2026-03-01 09:30+00', so that a repeated command means the same."
-        raise CommandError("--at needs a date and a time", hint, Exit.USAGE)
+        hint = "Write it like '2026-03-01 09:30+00', or like 10m for 10 minutes ago."
+        raise CommandError("--at needs a date and a time, or a duration", hint, Exit.USAGE)
     warn_of_missing_zone(session, time)
     if session.value("SELECT %s::timestamptz > clock_timestamp()", time):
         raise CommandError(f"{time} is in the future", "Check the time zone.")
