@@ -139,6 +139,13 @@ class Recording(unittest.TestCase):
         storectl("undo", change["change"], "-y", "--wait=0")
         self.assertNotIn("mine", self.cluster.kubectl("get", "configmaps", "-n", self.name))
 
+        # Without -n, an object is in the namespace of the context.
+        self.await_history("DELETED", "configmap/mine")
+        storectl("undelete", "configmap/mine", "-y", "--wait=0")
+        until(lambda: storectl("history", "configmap/mine").stdout.count("ADDED") == 2)
+        output = storectl("revert", "configmap/mine", f"--to={change['change']}", "-oyaml").stdout
+        self.assertIn(f"namespace: {self.name}", output)
+
         self.cluster.kubectl("-n", self.name, "delete", "rolebinding", "r")
         storectl("record", "--stop")
         self.assertIn("nothing can be recorded", storectl("record", status=1).output)

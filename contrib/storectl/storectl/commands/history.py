@@ -300,7 +300,7 @@ def run(options: Namespace) -> Exit:
         raise CommandError("--context requires a recording, and no other store", code=Exit.USAGE)
     if options.namespace is None:
         options.all_namespaces |= bool(recording and not options.target)
-        options.namespace = "default"
+        options.namespace = recording.default_namespace() if recording else "default"
     warnings = [STOPPED] if recording and recording.process() is None else []
     if is_timeline:
         is_partial = show_timeline(connect(options), options, warnings)

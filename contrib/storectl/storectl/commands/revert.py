@@ -246,6 +246,7 @@ def find_past(
 def run(options: Namespace) -> Exit:
     settings.choose(options)
     cluster = shared.open_cluster(options)
+    shared.choose_namespace(options, cluster)
     session, target, origin, revision, past = integrity.on_any_member(
         options, partial(find_past, cluster=cluster, options=options)
     )

@@ -228,6 +228,7 @@ def prepare(session: Session, cluster: Cluster | None, options: Namespace) -> Pr
 def run(options: Namespace) -> Exit:
     settings.choose(options)
     cluster = shared.open_cluster(options)
+    shared.choose_namespace(options, cluster)
     session, origin, found, plan, is_partial = integrity.on_any_member(
         options, partial(prepare, cluster=cluster, options=options)
     )

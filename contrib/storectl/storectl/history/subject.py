@@ -52,7 +52,7 @@ class Target:
 
 def add_target(parser: ArgumentParser) -> None:
     parser.add_argument("target", metavar="TYPE/NAME")
-    parser.add_argument("-n", "--namespace", default="default", help='(default: "default")')
+    parser.add_argument("-n", "--namespace", help='(default: that of the context, or "default")')
     text = 'the etcd prefix of an API server, or "sql"'
     parser.add_argument("--origin", type=arguments.origin, help=text)
 

@@ -64,6 +64,13 @@ class Recording:
                 return int(lock.read() or 0)
         return None
 
+    def default_namespace(self) -> str:
+        """Return that of the context.  The history stays readable without the kubeconfig."""
+        with suppress(CommandError, OSError):
+            context = kubeconfig.select(self.kubeconfig, self.context)[0]
+            return context.text("namespace") or "default"
+        return "default"
+
     def use_store(self, options: Namespace) -> None:
         """Set the options for a connection, and start the local store if it is stopped."""
         options.certs = Path(self.certs) if self.certs else None

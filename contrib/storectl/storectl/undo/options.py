@@ -51,6 +51,11 @@ def open_cluster(options: Namespace) -> Cluster | None:
     return Cluster(options) if options.kubeconfig else None
 
 
+def choose_namespace(options: Namespace, cluster: Cluster | None) -> None:
+    if options.namespace is None:
+        options.namespace = cluster.client.endpoint.namespace if cluster else "default"
+
+
 def live_origins(session: Session, target: Target, options: Namespace) -> list[str]:
     table = "store.objects"
     if not can_read(session, table):
