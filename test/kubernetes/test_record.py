@@ -1,6 +1,7 @@
 """storectl record, with a real API server.  Run by 533_record.pl."""
 
 import base64
+import io
 import json
 import os
 import signal
@@ -9,9 +10,11 @@ import unittest
 from pathlib import Path
 from unittest.mock import patch
 
+import psycopg2
 import yaml
 from real_cluster import CHART, Cluster, run, storectl, until
 
+from storectl import cli
 from storectl.errors import CommandError
 from storectl.recording import local_store, settings
 
@@ -222,6 +225,16 @@ class Recording(unittest.TestCase):
         self.await_history("first")
         self.sql("SELECT store.compact(store.barrier())")
         storectl("history", "--since=8h", status=4)
+
+    def test_a_hint_without_any_recording(self):
+        for words in ["history"], ["undo", "5"], ["undelete", "cm/a"], ["history", "--dsn=port=1"]:
+            with (
+                patch("psycopg2.connect", side_effect=psycopg2.OperationalError("refused")),
+                patch("sys.argv", ["storectl", *words]),
+                patch("sys.stderr", io.StringIO()) as errors,
+            ):
+                self.assertEqual(cli.main(), 3)
+            self.assertEqual("storectl record" in errors.getvalue(), "--dsn=port=1" not in words)
 
     def test_root_and_damaged_settings(self):
         with patch.object(os, "getuid", lambda: 0):

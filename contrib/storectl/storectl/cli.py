@@ -125,6 +125,8 @@ def main() -> int:
     except psycopg2.Error as error:
         code = Exit.UNAVAILABLE if is_unavailable(error) else Exit.FAILED
         fallback = GRANT_HINT if error.pgcode == INSUFFICIENT_PRIVILEGE else None
+        if code is Exit.UNAVAILABLE and error.pgcode is None:
+            fallback = getattr(options, "connection_hint", None)
         return fail(options, describe(error), error.diag.message_hint or fallback, code)
     except BrokenPipeError:
         # Python flushes standard output once more at exit.

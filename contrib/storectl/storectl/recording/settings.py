@@ -24,6 +24,10 @@ LIBPQ_VARIABLES = {
     **{f"PG{name.upper()}": name for name in ("sslmode", "sslcert", "sslkey", "sslrootcert")},
     "PGDATABASE": "dbname",
 }
+NO_STORE_HINT = (
+    'Found no recording. Start one with "storectl record", or name a store with --dsn or'
+    " --certs."
+)
 RULE = "SELECT duration::text FROM store.retention WHERE kind IS NULL AND origin = %s"
 
 
@@ -138,6 +142,8 @@ def choose(options: Namespace) -> Recording | None:
         recording.use_store(options)
         options.origin = recording.origin
         choose_cluster(options)
+    elif not names_store(options):
+        options.connection_hint = NO_STORE_HINT
     return recording
 
 
@@ -148,6 +154,8 @@ def choose_store(options: Namespace) -> None:
         found[0].use_store(options)
     elif found and (recording := find(options)):
         recording.use_store(options)
+    elif not names_store(options):
+        options.connection_hint = NO_STORE_HINT
 
 
 def choose_cluster(options: Namespace) -> None:
