@@ -269,9 +269,11 @@ class Releases(ChangeCase):
         self.undo(undo)
         self.assertEqual(self.revisions(), [(1, "superseded"), (2, "deployed")])
         self.assertEqual(self.get("cm/settings")["data"], {"pool": "5"})
-        self.release(3)
+        third = self.made(lambda: self.release(3))
         self.assertIsNone(self.get("cm/experiment"))
-        self.refused(upgrade, "has had later operations", "-y", "--conflicts=overwrite")
+        fourth = self.made(lambda: self.release(1))
+        pattern = rf"has had later operations\n.*in this order: {fourth}, {third}\.\n"
+        self.refused(upgrade, pattern, "-y", "--conflicts=overwrite")
 
     def test_a_definition_with_other_objects_stays(self):
         self.release(1)

@@ -21,13 +21,12 @@ from storectl.history.changes import Change
 from storectl.history.coverage import timestamp
 from storectl.history.subject import HistoryCatalog
 from storectl.kube import credentials
-from storectl.kube.managed_fields import OWN_MANAGER
 from storectl.output import Table, confirm, printable, progress, report, warn
 from storectl.recording import settings
 from storectl.undo import change as changes
 from storectl.undo import change_coverage, completeness, edits, rules, sql_change
 from storectl.undo import options as shared
-from storectl.undo.api_change import ApiChange
+from storectl.undo.api_change import ApiChange, LaterOperations
 from storectl.undo.api_plan import CANNOT
 from storectl.undo.change_plan import (
     CONFLICT,
@@ -87,7 +86,7 @@ def open_cluster(session: Session, change: Change, options: Namespace) -> Cluste
         options.kubeconfig = credentials.default_kubeconfig()
     cluster = shared.open_cluster(options)
     assert cluster is not None
-    cluster.writer.name = f"{OWN_MANAGER}-undo-{change.id}"
+    cluster.writer.name = changes.UNDO_MANAGER + change.id
     if not options.other_cluster:
         cluster.choose_origins(session, [identity.origin], identity.namespace or identity.name)
     return cluster
@@ -213,7 +212,12 @@ def run(options: Namespace) -> Exit:
     steps = plan.select(found)
     writer = ApiChange(cluster, plan) if cluster else None
     if writer:
-        writer.make_plan(steps)
+        try:
+            writer.make_plan(steps)
+        except LaterOperations as error:
+            if later := changes.later_operations(session, change, error.release):
+                error.hint = f"Undo these changes first, in this order: {', '.join(later)}."
+            raise
         if options.dry_run:
             writer.dry_run()
         writer.explain(change.manager)

@@ -31,6 +31,13 @@ from storectl.undo.states import RESTORE, State
 INVALID = (400, 422)  # other refusals can end when earlier objects are written
 
 
+class LaterOperations(CommandError):
+    def __init__(self, release: helm.Release) -> None:
+        hint = 'Undo those first, newest first. See "storectl history".'
+        super().__init__(f"{release} has had later operations", hint)
+        self.release = release
+
+
 class ApiChange(Creator):
     def __init__(self, cluster: Cluster, change: ChangePlan) -> None:
         super().__init__(cluster, [])
@@ -136,8 +143,7 @@ class ApiChange(Creator):
                 continue
             is_changed = any(s.conflicts for s in steps if s.state in own)
             if is_changed or self.newest_version(records[record]) > record.version:
-                hint = 'Undo those first, newest first. See "storectl history".'
-                raise CommandError(f"{release} has had later operations", hint)
+                raise LaterOperations(release)
 
     def explain(self, author: str) -> None:
         steps = self.change.with_action(RESTORE, REVERT, DELETE, REPLACE)

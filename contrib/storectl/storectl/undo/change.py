@@ -14,11 +14,14 @@ from storectl.history import lookup
 from storectl.history.changes import MAX_DURATION, PAUSE, Change
 from storectl.history.query import Query, Selection, bind
 from storectl.history.writes import Identity, Position, Reader, Write
+from storectl.kube import helm
+from storectl.kube.managed_fields import OWN_MANAGER
 from storectl.kube.objects import Object
 from storectl.undo.exact import count_replacements, exact
 from storectl.undo.states import State
 
 FIND_HINT = 'Use the number after "change" in the output of "storectl history".'
+UNDO_MANAGER = f"{OWN_MANAGER}-undo-"  # followed by the ID of the change
 STORED = "SELECT previous_value FROM store.key_history WHERE (revision, ordinal) = (%s, %s)"
 # Controllers make these again.  A Pod's own claims end with the Pod in any case.
 OWNERSHIP = """
@@ -70,6 +73,35 @@ def find(session: Session, position: Position) -> Change:
             raise CommandError(f"this is not an ID, but a write of change {change.id}", FIND_HINT)
     hint = f"{FIND_HINT} The change may have left the history, or be hidden from this role."
     raise CommandError("there is no change with this ID", hint)
+
+
+def later_operations(session: Session, change: Change, release: helm.Release) -> list[str]:
+    """Return the IDs of a release's later changes that are still in effect, newest first."""
+    origin, since = change.facts[0].identity.origin, change.facts[0].at
+    with session.connection:
+        session.rows("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY")
+        session.rows("SELECT store.history_start()")
+        until = session.value("SELECT now()")
+        query = Query("", [Selection(release.namespace)], origin, None, since, until, None, True)
+        condition = bind(
+            session,
+            "revision > %(revision)s AND starts_with(name, %(prefix)s)",
+            revision=change.facts[0].position.revision,
+            prefix=f"{helm.RECORD_PREFIX}{release.name}.v",
+        )
+        positions = [
+            write.position
+            for write in Reader(session, query, condition)
+            if (record := helm.record_of(*write.identity[1:])) and record.release == release
+        ]
+        found = set(lookup.changes_of(session, origin, positions, since, until).values())
+    later = {each.id: each for each in found if each.facts[0].position > change.facts[0].position}
+    remaining = []
+    for each in sorted(later.values(), key=lambda each: each.facts[0].position, reverse=True):
+        undone = each.manager.removeprefix(UNDO_MANAGER)
+        if each.id in later and undone != change.id and not later.pop(undone, None):
+            remaining.append(each.id)
+    return remaining
 
 
 def settle(session: Session, change: Change) -> None:
