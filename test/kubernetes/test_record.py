@@ -236,9 +236,17 @@ class Recording(unittest.TestCase):
                 self.assertEqual(cli.main(), 3)
             self.assertEqual("storectl record" in errors.getvalue(), "--dsn=port=1" not in words)
 
+    def test_the_socket_must_belong_to_the_user(self):
+        """Any user could take the name of an abstract socket while the store is stopped."""
+        with patch.object(local_store, "pwd") as users:
+            users.getpwuid.return_value.pw_name = "somebody"
+            with self.assertRaisesRegex(psycopg2.OperationalError, "requirepeer"):
+                local_store.start(settings.home())
+
     def test_root_and_damaged_settings(self):
         with patch.object(os, "getuid", lambda: 0):
-            self.assertRaisesRegex(CommandError, "root", local_store.start, settings.home())
+            self.assertRaisesRegex(CommandError, "as root", local_store.start, settings.home())
+        self.assertFalse((settings.home() / "store").exists())
         settings.Recording("/a", "config", "a", "none").save()
         path = settings.recordings()[0].file("json")
         edits = [path.read_text().replace(*pair) for pair in (('"a"', "null"), ("none", "None"))]

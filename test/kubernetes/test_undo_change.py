@@ -388,9 +388,31 @@ class Resources(unittest.TestCase):
         changed = self.sql(contents)
         self.assertIn("conflict", storectl("undo", change, dsn, "-y", status=1).output)
         self.assertEqual(self.sql(contents), changed)
+
+        # An edit between the plan and the write survives, even with --conflicts=overwrite.
+        with (
+            patch.object(sys, "argv", ["storectl", "undo", change, dsn, "--conflicts=overwrite"]),
+            patch("storectl.commands.undo.confirm", lambda *_: self.sql(edit("net", 11))),
+        ):
+            self.assertEqual(cli.main(), 1)
+        self.assertRegex(self.sql(contents), r'(?s)rum\|.*"net": 11')
         storectl("undo", change, dsn, "-y", "--conflicts=overwrite")
         self.assertEqual(self.sql(contents), before)
         self.assertIn(f"of change {change}", storectl("undo", f"{change}.1", dsn, status=1).output)
+
+        # Other kinds of the transaction can have left the history.
+        self.sql("SELECT store.retain('Price', '1 day')")
+        self.sql(edit("net", 12))
+        last = self.sql("SELECT resource_version FROM store.resources WHERE name = 'tea'").strip()
+        self.sql(put("gin", "{}"))
+        self.sql("ALTER SYSTEM SET store.history_retention = '1s'; SELECT pg_reload_conf()")
+        self.addCleanup(
+            self.sql, "ALTER SYSTEM RESET store.history_retention; SELECT pg_reload_conf()"
+        )
+        until(lambda: int(self.sql("SELECT compacted_revision FROM store.status")) >= int(last))
+        changed = self.sql(contents)
+        self.assertIn("only these kinds", storectl("undo", last, dsn, "-y", status=1).output)
+        self.assertEqual(self.sql(contents), changed)
         for wrong, status in ("1e3", 2), ("9" * 30, 2), ("999999999", 1):
             self.assertIn("storectl history", storectl("undo", wrong, dsn, status=status).output)
 

@@ -24,6 +24,7 @@ from storectl.undo import api_change
 from storectl.undo import change_coverage, change_plan, edits, execution, inversion, ownership
 from storectl.undo.change import item_of
 from storectl.undo.execution import Stage, Task
+from storectl.undo.selection import Selection
 
 SEED = int(os.environ.get("SEED") or 1)
 START = datetime(2026, 3, 2, tzinfo=UTC)
@@ -457,6 +458,35 @@ class Plans(unittest.TestCase):
 
         self.assertTrue(lacks("ConfigMap", 60))
         self.assertFalse(lacks("ConfigMap", 1) or lacks("Secret", 60))
+
+    def test_a_release_with_kinds_that_are_not_mirrored_is_doubtful(self):
+        def lacks(*copied):
+            items = [item(*record(0, 1, None, "deployed")[1:])]
+            with (
+                patch.object(helm, "kinds_of", lambda _: {"Role", "Secret"}),
+                patch.multiple(
+                    change_coverage,
+                    Visibility=lambda *_: Mock(caveat=lambda: None),
+                    mirrored_kinds=lambda _: {"/r": {("", kind) for kind in copied}},
+                ),
+                patch.object(change_coverage.completeness, "unretained", lambda *_: []),
+            ):
+                change = Mock(facts=[], manager="Helm", is_unfinished=False)
+                return change_coverage.lacks(Mock(), Mock(), change, items, Mock(gaps=[]))
+
+        self.assertEqual(lacks("Secret"), ["these kinds of the release are not mirrored: Role"])
+        self.assertEqual(lacks("Secret", "Role"), [])
+
+    def test_a_hook_of_helm_runs_again_only_if_it_is_named(self):
+        def selected(annotations, *included):
+            pod = item(state("Pod/migrate", metadata={"annotations": annotations}), None)
+            plan = change_plan.ChangePlan([pod], Mock(included=included, excluded=[]), None)
+            plan.select(Selection("/r", [pod.state], None, 0, [], is_chosen=True))
+            return pod.state.action
+
+        hook = {"helm.sh/hook": "pre-upgrade"}
+        self.assertEqual(selected(hook), change_plan.HOOK)
+        self.assertEqual((selected({}), selected(hook, Mock())), ("restore", "restore"))
 
     def test_only_the_planned_object_is_deleted(self):
         seen = state("ConfigMap/c", metadata={"resourceVersion": "7"})

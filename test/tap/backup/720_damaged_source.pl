@@ -74,6 +74,7 @@ put_object('gone', 1);
 my $before = sql('b', 'SELECT clock_timestamp()');
 put_keys('new', qw(/blue/1 /blue/2));
 put_object('kept', 2);
+my $change = put_object('added', 1);
 sql('b', q{SELECT store.delete('ConfigMap', 'gone', 'default')});
 my @tenant = ('--prefix=/blue/', "--certs=$top/certs/tenant");
 my @save_tenant = (qw(snapshot save), "$top/saved/blue", @tenant);
@@ -84,6 +85,7 @@ my $release = hold_checks('a');
 my $repair = lose_event('store.key_events', q{key = '/blue/1' AND previous_value IS NOT NULL});
 my %undo = (
 	'restore --at' => [ qw(snapshot restore --yes --at), $before, @tenant ],
+	'undo' => [ qw(undo --yes), $change ],
 	'undelete' => [qw(undelete configmap/gone -n default --yes --wait=0)],
 	'revert' => [ qw(revert configmap/kept -n default --yes --wait=0 --to), $revision ]);
 refuses(\&data, [ @{ $undo{$_} }, $on_a ], 1, $CORRUPT, "$_ on that member") for sort keys %undo;
