@@ -253,7 +253,7 @@ $watch->{run}->kill_kill;
 my ($code, $out, $err) = capture("$ENV{TESTDIR}/contrib/kubernetes/etcd-copy",
 	@ca, @cert, '--to-ca', $new->file('ca.crt'), '--to-cert', $new->file('app.crt'),
 	'--to-key', $new->file('app.key'), $old->url($source), $new->url($node));
-like("$code $err$out", qr{^0 .*left out: /bootstrap/.*\n314 keys, the same}, 'etcd-copy');
+like("$code $err$out", qr{^0 .*left out: /bootstrap/.*\n316 keys, the same}, 'etcd-copy');
 $_->stop for $new->nodes;
 
 # A new server advances its revisions first, and so rewrites no key.

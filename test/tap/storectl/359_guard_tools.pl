@@ -59,15 +59,21 @@ sql(q{CREATE ROLE app LOGIN ROLE endpoint; SELECT store.grant_keys('app', 'write
 $cluster->start_endpoint($target);
 $cluster->wait_ready($target);
 
-sub copy_is_refused
+sub etcd_copy
 {
-	my ($message, $name) = @_;
-	my $before = keys_of($target, '');
-	my ($code, undef, $error) = capture("$contrib/kubernetes/etcd-copy",
+	my ($prefix) = @_;
+
+	return join ' ', capture("$contrib/kubernetes/etcd-copy", "--prefix=$prefix",
 		tls_options($cluster, 'from'), tls_options($cluster, 'to'),
 		$cluster->url($node), $cluster->url($target));
+}
 
-	like("$code $error", qr/^1 .*$message/s, $name);
+sub copy_is_refused
+{
+	my ($message, $name, $prefix) = @_;
+	my $before = keys_of($target, '');
+
+	like(etcd_copy($prefix // '/registry/'), qr/^1 .*$message/s, $name);
 	is(keys_of($target, ''), $before, "$name: nothing changed");
 	return;
 }
@@ -78,6 +84,16 @@ copy_is_refused(qr/has keys below/, 'a target with keys');
 sql(q{SELECT del('/registry/b'), etcd('Lease/LeaseGrant', ARRAY[pb(1, 9999) || pb(2, 7)]),
 	etcd('KV/Put', ARRAY[pb(1, '/registry/a') || pb(2, 'live') || pb(3, 7)])}, $target);
 copy_is_refused(qr/another client writes/, 'a key that the first check did not see');
+
+sql(q{SELECT etcd('Lease/LeaseGrant', ARRAY[pb(1, 5000) || pb(2, id)]) FROM generate_series(7, 8) id;
+	SELECT etcd('KV/Put', ARRAY[pb(1, key) || pb(2, 'v') || pb(3, id)])
+	FROM (VALUES ('/one/a', 8), ('/one/b', 0), ('/two/a', 8), ('/taken/a', 7)) AS v (key, id)});
+like(etcd_copy('/one/'), qr/^0 2 keys, the same/, 'keys with a lease are copied');
+like(etcd_copy('/two/'), qr/^0 1 keys, the same/, 'another prefix can share the lease');
+is( sql(q{SELECT encode(key, 'escape'), ttl FROM store.keys JOIN store.leases ON id = lease
+		WHERE id = 8 ORDER BY key}, $target),
+	"/one/a|5000\n/two/a|5000", 'which keeps its ID and TTL');
+copy_is_refused(qr/a different lease/, 'the ID of a lease is taken', '/taken/');
 
 # A container that is to join.  psql does nothing and postgres only prints a setting, so the
 # script prepares the data directory and ends.

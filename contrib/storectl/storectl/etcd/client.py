@@ -202,12 +202,12 @@ class Etcd:
         """Yield each key with the prefix and no lease, and its value."""
         return ((kv.key, kv.value) for kv in self.scan(prefix) if not kv.lease)
 
-    def put(self, rows: Sequence[tuple[bytes, bytes]]) -> None:
+    def put(self, rows: Sequence[tuple[bytes, bytes]], lease: int | None = None) -> None:
         """Create all keys in one transaction, or none if any exists."""
         response = self.call(
             "KV/Txn",
             compare=[{"key": key, "version": 0} for key, _ in rows],
-            success=[put(key, value=value) for key, value in rows],
+            success=[put(key, value=value, lease=lease) for key, value in rows],
         )
         if not response.succeeded:
             raise CommandError(f"another client writes to {self.url}")
