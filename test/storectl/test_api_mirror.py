@@ -229,6 +229,27 @@ class Faults(MirrorCase):
             FROM store.object_events WHERE origin = %s AND kind = 'Widget'"""
         self.assertEqual(self.value(query), [None, *range(300)])
 
+    def test_full_quota_stalls_the_mirror_until_there_is_space(self):
+        def stalls():
+            return self.log.getvalue().count("stalled until there is free space")
+
+        self.value("SELECT store.set_quota(convert_to(%s || '/', 'UTF8'), 1)")
+        self.start()
+        self.until(stalls)
+        self.until(lambda: self.state() == "stalled")  # even in the first copy
+        self.assertEqual(stalls(), 1)
+        self.value("SELECT store.set_quota(convert_to(%s || '/', 'UTF8'), NULL, '100 kB')")
+        self.check_equal()
+        before = stalls()
+        for size in 200_000, 1:
+            self.server.write("widgets", "first", {"n": "x" * size})
+        self.until(lambda: stalls() > before)
+        self.value("SELECT store.remove_quota(convert_to(%s || '/', 'UTF8'))")
+        self.check_equal()
+        query = """SELECT jsonb_agg(length(object ->> 'n') ORDER BY resource_version)
+            FROM store.object_events WHERE origin = %s AND kind = 'Widget'"""
+        self.assertEqual(self.value(query), [None, 200_000, 1])
+
     def test_objects_beyond_the_limits_leave_a_placeholder(self):
         deep = {}
         for _ in range(127):

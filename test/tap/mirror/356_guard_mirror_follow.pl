@@ -70,6 +70,13 @@ follow();
 is($copy, '/blue/a|hunter2', 'the first copy');
 unlike(slurp_file($node->logfile), qr/hunter2|68756e74657232/, 'values are not logged');
 
+sql(q{SELECT store.set_quota('/blue/', 1); SELECT put('/registry/more', 'x')});
+stops_writing(qr/stalled until there is free space.*quota/, 'a full quota');
+sql(q{SELECT store.set_quota('/blue/', 10)});
+StoreCluster::poll('the mirror continues', sub { keys_of($node, '^/blue/') ne $copy });
+sql(q{SELECT del('/registry/more')});
+StoreCluster::poll('the mirror follows', sub { keys_of($node, '^/blue/') eq $copy });
+
 set_checkpoint($node, '/blue/', owner => 'another');
 sql(q{SELECT put('/registry/b', 'x')});
 stops_writing(qr/has taken over/, 'another process took over');

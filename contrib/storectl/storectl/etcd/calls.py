@@ -41,6 +41,10 @@ class FailedPrecondition(CommandError):
     """For a write, this means that a key belongs to a mirror."""
 
 
+class NoSpace(CommandError):
+    """A quota or the disk is full."""
+
+
 def decode(method: str, answer: bytes) -> Message:
     """Return the response in an answer of etcd_calls(), or raise its error."""
     if answer[0] == 0:
@@ -61,7 +65,8 @@ def decode(method: str, answer: bytes) -> Message:
     if can_retry and error.code == Exit.UNAVAILABLE:
         raise MemberError(str(error), code=error.code)
     if "database space exceeded" in text:
-        error.hint = 'A quota or the disk is full; see "storectl quota list" and "storectl status".'
+        hint = 'A quota or the disk is full; see "storectl quota list" and "storectl status".'
+        raise NoSpace(str(error), hint)
     raise error
 
 

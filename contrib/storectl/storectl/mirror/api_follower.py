@@ -13,6 +13,7 @@ import psycopg2
 
 from storectl.database import connect, describe
 from storectl.errors import CommandError
+from storectl.etcd.calls import NoSpace
 from storectl.etcd.client import shown
 from storectl.etcd.messages import put
 from storectl.kube import helm
@@ -40,6 +41,7 @@ from storectl.mirror.follower import (
     RETRY_SECONDS,
     is_transient,
 )
+from storectl.mirror.space import await_space
 from storectl.mirror.target import UNVERIFIED, Conflict
 from storectl.output import print_line, progress, warn
 
@@ -259,6 +261,8 @@ class ApiFollower:
                 self.follow()
             except Conflict:
                 continue
+            except NoSpace as error:
+                await_space(error, self.options, self.prefix)
             except OtherCluster:
                 message = f"{shown(self.prefix)} was copied from a different cluster"
                 hint = "Use --origin for another cluster, or --relist to overwrite the copy."

@@ -13,11 +13,13 @@ import psycopg2
 
 from storectl.database import connect, describe, is_unavailable
 from storectl.errors import CommandError, Exit
+from storectl.etcd.calls import NoSpace
 from storectl.etcd.client import Compacted, Etcd, shown
 from storectl.etcd.messages import Message, delete, put
 from storectl.keys import MIRROR_RECORDS, prefix_end
 from storectl.mirror import comparison, revisions
 from storectl.mirror.feed import Feed
+from storectl.mirror.space import await_space
 from storectl.mirror.target import UNVERIFIED, Conflict, Target, TooLarge, size_of
 from storectl.output import progress, warn
 
@@ -297,6 +299,8 @@ class Follower:
                     self.follow()
             except Conflict:
                 continue
+            except NoSpace as error:
+                await_space(error, self.options, self.options.destination)
             except (CommandError, psycopg2.Error) as error:
                 if not (self.has_started and is_transient(error)):
                     raise
