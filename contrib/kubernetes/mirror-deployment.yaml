@@ -1,4 +1,4 @@
-# Mirrors the cluster in which it runs.  Apply mirror-rbac.yaml, create the Secret as
+# Mirrors the cluster in which it runs.  Apply mirror-rbac.yaml, create the Secrets as
 # doc/api-mirror.md describes, and set the image and the origin.
 apiVersion: apps/v1
 kind: Deployment
@@ -24,6 +24,8 @@ spec:
       - name: mirror
         image: localhost/store:0.4  # built from contrib/container/Containerfile
         command: [storectl, mirror, --kubeconfig=in-cluster, --origin=/prod, --certs=/certs]
+        env:
+        - {name: XDG_STATE_HOME, value: /state}
         resources:
           requests: {cpu: 100m, memory: 200Mi}
           limits: {memory: 512Mi}
@@ -33,6 +35,9 @@ spec:
           capabilities: {drop: [ALL]}
         volumeMounts:
         - {name: certs, mountPath: /certs, readOnly: true}
+        - {name: marker-key, mountPath: /state/storectl, readOnly: true}
       volumes:
       # libpq accepts a group-readable key if root owns it.
       - {name: certs, secret: {secretName: store-mirror, defaultMode: 0440}}
+      - name: marker-key
+        secret: {secretName: store-mirror-marker-key, defaultMode: 0440, optional: true}

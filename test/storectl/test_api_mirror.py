@@ -54,6 +54,8 @@ class MirrorCase(unittest.TestCase):
         self.session = Session({"dbname": "postgres"})
         self.origin = f"/case{os.getpid()}-{next(NUMBERS)}"
         self.kubeconfig = Path(self.enterContext(tempfile.TemporaryDirectory()), "config")
+        self.enterContext(patch.dict(os.environ, XDG_STATE_HOME=str(self.kubeconfig.parent)))
+        self.key_file = self.kubeconfig.parent / "storectl" / "marker-key"
         self.server = self.point_at(FakeApiServer())
         for plural in KINDS:
             self.server.write(plural, "first", {"data": {"a": "aHVudGVy"}})
@@ -497,6 +499,7 @@ class Guards(MirrorCase):
         self.follows()
         self.assertEqual(self.copy("Secret"), self.server.objects["secrets"])
         self.server.refusals = {"/secrets": 403}
+        self.key_file.unlink()
         self.start()
         self.until(lambda: "secrets are stale" in self.log.getvalue())
         self.assertNotIn("aHVudGVy", str(self.copy("Secret")))
@@ -504,6 +507,30 @@ class Guards(MirrorCase):
         self.follows()
         self.assertNotIn("aHVudGVy", str(self.copy("Secret")))
         self.assertNotEqual(self.copy("Secret")["s"]["data"], second["data"])  # no plain hash
+
+    def markers_after_a_pause(self, password):
+        self.kill()
+        self.server.write("secrets", "s", {"data": {"user": "YQ==", "password": password}})
+        self.start()
+        self.follows()
+        return self.copy("Secret")["s"]["data"]
+
+    def test_secret_that_changes_during_a_pause_keeps_its_other_markers(self):
+        first, second = map(self.markers_after_a_pause, ("MQ==", "Mg=="))
+        self.assertEqual([name for name in first if first[name] != second[name]], ["password"])
+        self.assertEqual(self.key_file.stat().st_mode & 0o777, 0o600)
+        query = "SELECT count(*) FROM store.keys WHERE position(%s IN key || value) > 0"
+        self.assertEqual(self.session.value(query, self.key_file.read_bytes()), 0)
+
+    def test_marker_key_is_never_guessable(self):
+        self.key_file.parent.touch()  # the file cannot be created
+        first, second = map(self.markers_after_a_pause, ("MQ==", "Mg=="))
+        self.assertNotEqual(first["user"], second["user"])
+        self.assertIn("can appear as changed", self.log.getvalue())
+        self.key_file.parent.unlink()
+        self.key_file.parent.mkdir()
+        self.key_file.write_text("short\n")
+        self.assertRaisesRegex(CommandError, "at least 32 random bytes", self.start)
 
     def test_annotations_that_an_earlier_release_stored_are_redacted(self):
         annotations = {"unknown.example/copy": "hunter2", "meta.helm.sh/release-name": "shop"}

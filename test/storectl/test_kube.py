@@ -308,6 +308,24 @@ class Credentials(unittest.TestCase):
         self.check_rotation(self.client(self.config(self.plugin(script))))
         self.assertEqual((self.directory / "runs").read_text(), "\n" * 3)
 
+    def test_prompt_of_a_plugin_is_shown(self):
+        path = self.directory / "config"
+        path.write_text(json.dumps(self.config(self.plugin("echo Enter the code >&2"))))
+        code = "from storectl.kube.client import Client; Client('config', None)"
+        done = subprocess.run([sys.executable, "-Bc", code], capture_output=True, check=False)
+        self.assertEqual(done.stderr.splitlines()[0], b"Enter the code")
+
+    def test_inline_ca_needs_no_temporary_file(self):
+        config, scratch = self.config({"token": TOKEN}), self.directory / "tmp"
+        trust = base64.b64encode((self.directory / "own/ca.crt").read_bytes()).decode()
+        cluster = {"server": self.server.url, "certificate-authority-data": trust}
+        config["clusters"][0]["cluster"] = cluster
+        scratch.mkdir()
+        with patch.object(tempfile, "tempdir", str(scratch)):
+            client = self.client(config)
+            scratch.rmdir()  # fails unless it is empty
+            self.assertIn("groups", client.call("GET", "/apis"))
+
     def test_failed_plugin_is_not_anonymous(self):
         for script, pattern in (
             ("exit 3", "status 3"),

@@ -71,7 +71,6 @@ def run(options: Namespace) -> Exit:
     # Other commands import this module too, and should not wait for the libraries.
     from storectl.mirror.api_follower import ApiFollower
 
-    # A container's first process ignores signals by default.  A normal exit also removes the
-    # files in which the library keeps a kubeconfig's keys.
+    # A container's first process ignores signals by default.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(Exit.OK))
     ApiFollower(options, prefix).run()

@@ -20,6 +20,7 @@ from storectl.kube import helm
 from storectl.kube.client import Client
 from storectl.kube.discovery import Resource, discover
 from storectl.kube.redaction import is_redacted, redact_annotations
+from storectl.mirror import marker_key
 from storectl.mirror.api_kinds import DEFINING, Kinds, is_wanted, unmatched
 from storectl.mirror.api_objects import Redactor, Renderer, is_secret
 from storectl.mirror.api_reader import Reader
@@ -58,6 +59,7 @@ class ApiFollower:
         self.options, self.prefix = options, prefix
         self.client = Client(options.kubeconfig, options.context)
         self.source = Source(self.client, identify(self.client), self.client.server)
+        self.marker_key = marker_key.load()
         self.owner = secrets.token_hex(8)
         self.has_started = False
         self.reported_at = 0.0
@@ -92,7 +94,7 @@ class ApiFollower:
     def redact(self, resource: Resource) -> None:
         """Remove stored values without the source's help: it may now forbid Secrets."""
         target, pending = self.target, Position(resource, is_redacted=False)
-        redactor = Redactor((), keeps_records=self.options.helm_values)
+        redactor = Redactor(self.marker_key, (), keeps_records=self.options.helm_values)
         renderer = Renderer(self.prefix, resource, target.max_bytes - RESERVED_BYTES, redactor)
         target.advance(Change(pending, gap=Gap("relist")))
         for secret in target.objects(resource):
@@ -102,7 +104,8 @@ class ApiFollower:
 
     def redact_remains(self, position: Position) -> None:
         """An earlier release kept more annotations, and an earlier run may have kept records."""
-        target, redactor = self.target, Redactor((), keeps_records=self.options.helm_values)
+        target, keeps_records = self.target, self.options.helm_values
+        redactor = Redactor(self.marker_key, (), keeps_records=keeps_records)
         renderer = Renderer(self.prefix, position.resource, target.max_bytes - RESERVED_BYTES, None)
         for secret in target.objects(position.resource):
             if helm.is_record(secret) and not (is_redacted(secret) or self.options.secret_values):
@@ -242,7 +245,7 @@ class ApiFollower:
             if self.target.state.owner != self.owner:
                 raise CommandError("another process has taken over or removed this mirror")
             self.versions = {name: p.version for name, p in self.target.positions().items()}
-            self.kinds = Kinds(self.source, self.target, self.options)
+            self.kinds = Kinds(self.source, self.target, self.options, self.marker_key)
             try:
                 self.kinds.start()
                 while True:

@@ -73,13 +73,13 @@ def is_gone(client: Client, resource: Resource) -> bool:
 class Kinds:
     """A reader for each kind, and a thread each for probes, discovery and comparisons."""
 
-    def __init__(self, source: Source, target: ApiTarget, options: Namespace) -> None:
-        self.source, self.options = source, options
+    def __init__(self, source: Source, target: ApiTarget, options: Namespace, key: bytes) -> None:
+        self.source, self.options, self.marker_key = source, options, key
         self.target = target  # other threads only ask it for the moment
         self.queue, self.channel = Queue(), Channel(source)
         self.readers: dict[str, Reader] = {}  # replaced, not changed, because threads iterate it
         self.threads: dict[str, threading.Thread] = {}
-        self.redactor = Redactor(())
+        self.redactor = Redactor(key, ())
         self.rediscover = threading.Event()
         self.is_discovered = False  # the last discovery succeeded
         self.discovered_at = 0.0
@@ -104,7 +104,7 @@ class Kinds:
         positions = self.target.positions().values()
         redacted = (each.resource for each in positions if each.is_redacted)
         stored = (secret for resource in redacted for secret in self.target.objects(resource))
-        self.redactor = Redactor(stored, keeps_records=self.options.helm_values)
+        self.redactor = Redactor(self.marker_key, stored, keeps_records=self.options.helm_values)
         for position in positions:
             self.add(position, self.target.entries(position.resource))
         for function in self.probe_forever, self.discover_forever, self.compare_forever:

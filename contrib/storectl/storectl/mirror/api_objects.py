@@ -3,7 +3,6 @@
 import hashlib
 import hmac
 import json
-import secrets
 from collections.abc import Iterable
 from dataclasses import replace
 from typing import Any, NamedTuple
@@ -84,15 +83,15 @@ def is_too_deep(fields: Object, value: bytes) -> bool:
 
 
 class Redactor:
-    """Replaces a Secret's values by keyed hashes.  The key exists only in this process.
+    """Replaces a Secret's values by keyed hashes.  The store never has the key.
 
-    A value that an earlier process stored keeps its marker, provided that this one sees the Secret
-    at the stored version, and can thus tell which value the marker stands for.
+    A value that was stored under another key keeps its marker, provided that this process sees the
+    Secret at the stored version, and can thus tell which value the marker stands for.
     """
 
-    def __init__(self, stored: Iterable[Object], *, keeps_records: bool = False) -> None:
+    def __init__(self, key: bytes, stored: Iterable[Object], *, keeps_records: bool = False) -> None:
         self.keeps_records = keeps_records  # of Helm
-        self.key = secrets.token_bytes(32)
+        self.key = key
         self.stored = {
             secret["metadata"]["uid"]: (secret["metadata"]["resourceVersion"], values)
             for secret in stored
