@@ -4,7 +4,7 @@
  *	  store.purge(), which discards the history of one kind.
  *
  * The default history is one sequence, from which no event can be taken.  So it is compacted as
- * usual, which retains what the rules cover, and the kind is then removed from the retained history.
+ * usual, which retains what the rules cover, and the kind is then removed from those events.
  *
  * Copyright (c) 2026, store contributors
  *

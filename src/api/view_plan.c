@@ -121,7 +121,7 @@ prepare_query(Node *node, void *context)
 	return query_tree_walker(query, prepare_query, context, QTW_IGNORE_JOINALIASES);
 }
 
-/* The parser has locked the view for a write or FOR UPDATE, so other queries need not be searched. */
+/* The parser has locked the view for a write or FOR UPDATE, so other queries need no search. */
 static Oid
 find_locked_view(const Query *query)
 {

@@ -457,7 +457,8 @@ discard_kind(Compaction *compaction, const char *kind, const char *origin)
 	foreach(cell, compaction->ledgers)
 	{
 		Ledger	   *ledger = lfirst(cell);
-		List	   *accounts = origin ? list_make1(ledger_account(ledger, origin)) : ledger->accounts;
+		List	   *accounts = origin ? list_make1(ledger_account(ledger, origin)) :
+			ledger->accounts;
 
 		if (!retention_scope_covers(&ledger->scope, kind, origin ? origin : ledger->scope.origin))
 			continue;

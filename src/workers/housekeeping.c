@@ -352,7 +352,7 @@ housekeeping_tend(bool active)
 {
 	garbage_tend();
 	tend_history(active);
-	purge_tend();
+	purge_tend(garbage_settled_upto(PG_UINT64_MAX));
 	tend_resources();
 	lease_expiry_tend();
 	bloat_tend();

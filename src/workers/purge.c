@@ -21,7 +21,6 @@
 #include "storage/table_writer.h"
 #include "utils/lsyscache.h"
 #include "utils/snapmgr.h"
-#include "workers/garbage_collector.h"
 
 /* Between two batches of deletions, and before trying again for a lock. */
 #define PAUSE_MS	20
@@ -84,7 +83,7 @@ forget_samples(void)
 }
 
 void
-purge_tend(void)
+purge_tend(uint64 limit)
 {
 	long		pause_ms = 0;
 
@@ -95,7 +94,7 @@ purge_tend(void)
 	/* As for a batch: wait until a Raft snapshot is installed, which ends this worker. */
 	LockRelationOid(table_oid("resources"), RowExclusiveLock);
 	worker_check();
-	if (garbage_settled_upto(revision) < revision)
+	if (limit < revision)
 		pause_ms = RETRY_MS;
 	else if (history_purge(revision))
 		pause_ms = PAUSE_MS;

@@ -21,8 +21,11 @@
 /* Look for a new call of store.compact().  For the apply worker, in a transaction. */
 extern void purge_look(void);
 
-/* Do a bounded part of the work that is due.  For the apply worker, between transactions. */
-extern void purge_tend(void);
+/*
+ * Do a bounded part of the work that is due, unless it concerns events beyond a limit.  For the
+ * apply worker, between transactions.
+ */
+extern void purge_tend(uint64 limit);
 
 /* Return the time until more is due; -1 if nothing is. */
 extern long purge_sleep_ms(void);

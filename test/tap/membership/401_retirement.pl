@@ -188,8 +188,8 @@ for my $case ([ 'trimmed', \&fork_history ], [ 'behind', \&write_past_saved_disk
 	$cluster->outrun;
 	$three->start;
 	StoreCluster::has_problem($three, 'log_forked', "$name: the third takes no Raft snapshot");
-	is($three->safe_psql('postgres', "SELECT count(*) FROM store.resources WHERE name = '$name-on-c'"),
-		1, 'and keeps its write');
+	my $kept = "SELECT count(*) FROM store.resources WHERE name = '$name-on-c'";
+	is($three->safe_psql('postgres', $kept), 1, 'and keeps its write');
 	$_->adjust_conf('postgresql.conf', 'store.log_segment_size', undef) for $one, $two;
 	$_->reload for $one, $two;
 	rejoin($three, $one);
