@@ -101,7 +101,7 @@ BEGIN
 			AND polname = 'admin_' || substr(md5('true'), 1, 16) AND role = ANY (polroles))
 	THEN
 		RAISE WARNING 'role % remains an administrator, but has lost a part of that grant', role
-			USING HINT = 'Grant admin again to restore that part, or revoke admin to remove the rest.';
+			USING HINT = 'Grant admin again to restore it, or revoke admin to remove the rest.';
 	END IF;
 END
 $$;

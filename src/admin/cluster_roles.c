@@ -436,7 +436,7 @@ store_revoke_access(PG_FUNCTION_ARGS)
 		ereport(WARNING,
 				(errmsg("role %s remains an administrator, but has lost a part of that grant",
 						quote_identifier(request.role)),
-				 errhint("Grant admin again to restore that part, or revoke admin to remove the rest.")));
+				 errhint("Grant admin again to restore it, or revoke admin to remove the rest.")));
 	PG_RETURN_BOOL(has_changed);
 }
 

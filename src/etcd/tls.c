@@ -10,7 +10,10 @@
  */
 #include "etcd/tls.h"
 
+#include <dirent.h>
 #include <errno.h>
+#include <fnmatch.h>
+#include <limits.h>
 #include <openssl/err.h>
 #include <openssl/x509v3.h>
 #include <stdio.h>
@@ -19,7 +22,6 @@
 #include <unistd.h>
 
 #include "protocol/certificate_key.h"
-#include "protocol/crl_directory.h"
 #include "protocol/etcd_wire.h"
 
 /* Identifies one version of some files, by sums. */
@@ -39,6 +41,22 @@ typedef struct FileVersions
 static SSL_CTX *current;
 static bool is_certificate_required;
 static FileVersions attempted;	/* at the last tls_configure() */
+
+/* Find the next revocation list, ignoring dangling links.  Returns false at the end. */
+static bool
+find_next_list(DIR *entries, const char *directory, char path[PATH_MAX])
+{
+	const struct dirent *entry;
+
+	while ((entry = readdir(entries)) != NULL)
+	{
+		if (fnmatch(CRL_FILE_PATTERN, entry->d_name, 0) == 0 &&
+			snprintf(path, PATH_MAX, "%s/%s", directory, entry->d_name) < PATH_MAX &&
+			access(path, F_OK) == 0)
+			return true;
+	}
+	return false;
+}
 
 static void
 add_file(FileVersion *version, const char *path)
@@ -67,7 +85,7 @@ stat_files(const Options *options)
 		add_file(&versions.files[i], paths[i]);
 	if (entries == NULL)
 		return versions;
-	while (crl_directory_next(entries, options->crl_dir, path))
+	while (find_next_list(entries, options->crl_dir, path))
 		add_file(&versions.lists, path);
 	closedir(entries);
 	return versions;
@@ -202,7 +220,7 @@ load_revocation_directory(SSL_CTX *context, const char *directory)
 		ERR_put_error(ERR_LIB_SYS, 0, errno, __FILE__, __LINE__);
 		return directory;
 	}
-	while (is_loaded && crl_directory_next(entries, directory, path))
+	while (is_loaded && find_next_list(entries, directory, path))
 		is_loaded = load_revocation_lists(context, path);
 	closedir(entries);
 	return is_loaded ? NULL : path;

@@ -27,6 +27,9 @@
 #define CERTIFICATE_MAX_CHAIN	8
 #define CERTIFICATE_KEYS_SIZE	(CERTIFICATE_MAX_CHAIN * CERTIFICATE_KEY_LENGTH + 1)
 
+/* The files in ssl_crl_dir that PostgreSQL reads, as "openssl rehash" names them. */
+#define CRL_FILE_PATTERN	"????????.r[0-9]*"
+
 /* Write the name of a certificate's key, and a NUL.  False if OpenSSL fails. */
 static inline bool
 certificate_key(X509 *certificate, char *name)

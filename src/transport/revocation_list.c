@@ -9,13 +9,13 @@
  */
 #include "transport/revocation_list.h"
 
+#include <fnmatch.h>
 #include <openssl/err.h>
 #include <openssl/pem.h>
 #include <unistd.h>
 
 #include "lib/stringinfo.h"
 #include "protocol/certificate_key.h"
-#include "protocol/crl_directory.h"
 #include "storage/fd.h"
 #include "utils/guc.h"
 
@@ -112,13 +112,18 @@ static bool
 is_in_crl_directory(STACK_OF(X509) *chain, const char *directory)
 {
 	DIR		   *entries = directory[0] != '\0' ? AllocateDir(directory) : NULL;
-	char		path[PATH_MAX];
+	struct dirent *entry;
 	bool		is_found = false;
 
 	if (entries == NULL)
 		return false;
-	while (!is_found && crl_directory_next(entries, directory, path))
-		is_found = is_in_crl_file(chain, path);
+	while (!is_found && (entry = ReadDirExtended(entries, directory, LOG)) != NULL)
+	{
+		char		path[MAXPGPATH];
+
+		join_path_components(path, directory, entry->d_name);
+		is_found = fnmatch(CRL_FILE_PATTERN, entry->d_name, 0) == 0 && is_in_crl_file(chain, path);
+	}
 	FreeDir(entries);
 	return is_found;
 }

@@ -85,7 +85,8 @@ sql(q{SELECT del('/registry/b'), etcd('Lease/LeaseGrant', ARRAY[pb(1, 9999) || p
 	etcd('KV/Put', ARRAY[pb(1, '/registry/a') || pb(2, 'live') || pb(3, 7)])}, $target);
 copy_is_refused(qr/another client writes/, 'a key that the first check did not see');
 
-sql(q{SELECT etcd('Lease/LeaseGrant', ARRAY[pb(1, 5000) || pb(2, id)]) FROM generate_series(7, 8) id;
+sql(q{SELECT etcd('Lease/LeaseGrant', ARRAY[pb(1, 5000) || pb(2, id)])
+	FROM generate_series(7, 8) id;
 	SELECT etcd('KV/Put', ARRAY[pb(1, key) || pb(2, 'v') || pb(3, id)])
 	FROM (VALUES ('/one/a', 8), ('/one/b', 0), ('/two/a', 8), ('/taken/a', 7)) AS v (key, id)});
 like(etcd_copy('/one/'), qr/^0 2 keys, the same/, 'keys with a lease are copied');
