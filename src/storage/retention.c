@@ -478,7 +478,7 @@ retention_compact(const Command *command, uint64 floor)
 		.now = command->time,
 		.budget = RETENTION_TRIM_BYTES
 	};
-	bool		names_kind = command->key.kind[0] != '\0';
+	bool		names_kind = command->key.kind != NULL && command->key.kind[0] != '\0';
 	bool		purges = names_kind ? compaction.revision <= floor :
 		command->version >= 2 && command->reason != REASON_GARBAGE_COLLECTOR;
 	ListCell   *cell;
