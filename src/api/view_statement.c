@@ -30,6 +30,7 @@
 #include "common/compat.h"
 #include "common/release.h"
 #include "lib/ilist.h"
+#include "storage/grant_policy.h"
 #include "utils/lsyscache.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
@@ -42,6 +43,7 @@ typedef struct ViewStatement
 	PlanState  *top;
 	bool		has_side_effects;	/* or might have: it calls a volatile function */
 	bool		lacks_barrier;
+	uint64		grants;			/* the digest of those in its plan */
 	MemoryContextCallback unlink;
 } ViewStatement;
 
@@ -184,7 +186,7 @@ start_executor(QueryDesc *query, int flags)
 }
 
 static void
-start_statement(QueryDesc *query, int flags, bool lacks_barrier)
+start_statement(QueryDesc *query, int flags, bool lacks_barrier, uint64 grants)
 {
 	bool		was_counting = is_counting;
 	uint64		n_before = n_volatile_calls;
@@ -209,16 +211,34 @@ start_statement(QueryDesc *query, int flags, bool lacks_barrier)
 		.top = query->planstate,
 		.has_side_effects = n_volatile_calls != n_before,
 		.lacks_barrier = lacks_barrier,
+		.grants = grants,
 		.unlink = {unlink_statement, statement}
 	};
 	dlist_push_head(&statements, &statement->link);
 	MemoryContextRegisterResetCallback(query->estate->es_query_cxt, &statement->unlink);
 }
 
+/* A repetition shares the plan of a statement that is still running. */
+static uint64
+planned_grants(const QueryDesc *repetition)
+{
+	dlist_iter	iterator;
+
+	dlist_foreach(iterator, &statements)
+	{
+		const ViewStatement *statement = dlist_container(ViewStatement, link, iterator.cur);
+
+		if (statement->estate->es_plannedstmt->planTree == repetition->plannedstmt->planTree)
+			return statement->grants;
+	}
+	elog(ERROR, "could not find the statement that is repeated");
+}
+
 static void
 on_executor_start(QueryDesc *query, int flags)
 {
 	uint64		confirmed = 0;
+	uint64		grants;
 	bool		lacks_barrier = false;
 
 	/* Writes and FOR UPDATE take at least this lock.  A read-only transaction cannot write. */
@@ -231,8 +251,11 @@ on_executor_start(QueryDesc *query, int flags)
 	}
 
 	/* view_autocommit.c decides whether a repetition needs a barrier. */
-	if (!view_autocommit_is_repeating(query))
+	if (view_autocommit_is_repeating(query))
+		grants = planned_grants(query);
+	else
 	{
+		grants = grant_policy_digest();
 		api_check_member("a write to the store");
 		lacks_barrier = view_autocommit_defers_barrier(query);
 		if (!lacks_barrier)
@@ -240,8 +263,9 @@ on_executor_start(QueryDesc *query, int flags)
 	}
 	if (!IsolationUsesXactSnapshot())
 		view_snapshot_renew(query);
+	grant_policy_check_plan(query->plannedstmt, grants);
 	PushActiveSnapshot(query->snapshot);
-	start_statement(query, flags, lacks_barrier);
+	start_statement(query, flags, lacks_barrier, grants);
 	if (IsolationUsesXactSnapshot() && locks_view(query->plannedstmt, AccessShareLock))
 		view_snapshot_check(query, confirmed);
 	PopActiveSnapshot();

@@ -400,6 +400,16 @@ reads_store(const PlannedStmt *plan)
 	return false;
 }
 
+pg_noreturn static void
+raise_stale_plan(void)
+{
+	ereport(ERROR,
+			(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
+			 errmsg("the grants of role \"%s\" have changed since the statement was planned",
+					GetUserNameFromId(GetUserId(), false)),
+			 errhint("Repeat the transaction.")));
+}
+
 /* A cached plan has been chosen by now, so it is too late to replace it. */
 static void
 check_plan(const PlannedStmt *plan)
@@ -413,11 +423,32 @@ check_plan(const PlannedStmt *plan)
 	if (before == access_changes() || cached == NULL || cached->grants == NIL || !reads_store(plan))
 		return;
 	if (generation != access_generation() && cached->digest != access_of(GetUserId())->digest)
-		ereport(ERROR,
-				(errcode(ERRCODE_T_R_SERIALIZATION_FAILURE),
-				 errmsg("a grant of role \"%s\" was revoked after the statement was planned",
-						GetUserNameFromId(GetUserId(), false)),
-				 errhint("Repeat the transaction.")));
+		raise_stale_plan();
+}
+
+uint64
+grant_policy_digest(void)
+{
+	int64		generation;
+	const RoleAccess *cached = access_cached(GetUserId(), &generation);
+
+	return (cached != NULL ? cached : access_of(GetUserId()))->digest;
+}
+
+void
+grant_policy_check_plan(const PlannedStmt *plan, uint64 digest)
+{
+	AcceptInvalidationMessages();
+	if (access_of(GetUserId())->digest == digest || has_bypassrls_privilege(GetUserId()))
+		return;
+
+	/* An INSERT into the view scans no table, and its trigger checks the current grants. */
+	foreach_ptr(RangeTblEntry, entry, plan->rtable)
+	{
+		if (entry->rtekind == RTE_RELATION && entry->relkind != RELKIND_VIEW &&
+			release_owns_schema(get_rel_namespace(entry->relid)))
+			raise_stale_plan();
+	}
 }
 
 static void

@@ -20,7 +20,7 @@
 #define STORE_GRANT_POLICY_H
 
 #include "common/store.h"
-#include "nodes/pg_list.h"
+#include "nodes/plannodes.h"
 #include "utils/relcache.h"
 
 /* What to do about a grant that hides the history before some revision. */
@@ -36,6 +36,13 @@ extern List *grant_policies(Relation rel, Oid role, HistoryLimit limit);
 
 /* Return those for a query that reads the table, or one that borrows its policies. */
 extern List *grant_policies_for_query(Relation rel);
+
+/*
+ * A statement that takes a later snapshot could read rows under grants that have changed since.
+ * Take the digest when it starts, and check it after each new snapshot; that can raise 40001.
+ */
+extern uint64 grant_policy_digest(void);
+extern void grant_policy_check_plan(const PlannedStmt *plan, uint64 digest);
 
 /* Install the hooks; called when the library is loaded. */
 extern void grant_policy_init(void);

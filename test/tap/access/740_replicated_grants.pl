@@ -187,6 +187,22 @@ for my $case (
 }
 is(sql($one, q{SELECT count(*) FROM store.events WHERE namespace = 'new'}), 2,
 	'no revoked write took effect');
+
+# The plan has the grants from before the barrier, and the snapshot the rows from after it.
+for my $where (q{name = 'a'}, q{api_group = '' AND version = 'v1' AND kind = 'ConfigMap'
+	AND namespace = 'new' AND name = 'a'})
+{
+	my $update = "UPDATE store.writable_resources SET object = object WHERE $where AND "
+	  . q{coalesce(object #>> '{data,later}', '1')::integer = 0};
+	my $later = q{store.patch('ConfigMap', 'a', '{"data": {"later": %s}}', 'new')};
+
+	is(while_lagging("store.grant_access($GRANTS{write})", $late, $update),
+		'40001', 'an update does not miss the rows of a new grant');
+	is( while_lagging("store.revoke_access($GRANTS{write}), " . sprintf($later, '"secret"'),
+			$late, $update),
+		'40001', 'nor does it read what was written after a revocation');
+	sql($one, 'SELECT ' . sprintf $later, 'null');
+}
 change("store.grant_access($GRANTS{admin})");
 is(while_lagging("store.revoke_access($GRANTS{admin})", $late, 'SELECT store.compact(0)'),
 	'42501', 'and that of an administrator');
