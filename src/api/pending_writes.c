@@ -578,6 +578,12 @@ pending_writes_exist(void)
 }
 
 bool
+pending_writes_are_committed(void)
+{
+	return pending.index != 0;
+}
+
+bool
 pending_writes_are_many(const Command *write)
 {
 	const Entry *last = llast(pending.entries);

@@ -64,6 +64,7 @@ extern bool pending_writes_has_row(const ResourceKey *key);
 extern List *pending_writes_visible(const char *name);
 
 extern bool pending_writes_exist(void);
+extern bool pending_writes_are_committed(void);
 
 /* Tell whether one more write would exceed the limits of store.txn(). */
 extern bool pending_writes_are_many(const Command *write);

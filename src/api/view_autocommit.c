@@ -34,6 +34,7 @@
 #include "tcop/pquery.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
+#include "utils/timeout.h"
 
 /* Nothing here needs Kerberos' headers. */
 #undef ENABLE_GSS
@@ -289,6 +290,13 @@ report(QueryDesc *query, const QueryDesc *attempt, const KeptRows *kept)
 	set_rows_processed(query->estate, attempt->estate->es_processed);
 	if (query->operation == CMD_SELECT || query->plannedstmt->hasReturning)
 		deliver(kept, attempt, kept->client);
+
+	/* A timeout that arrives before the Sync would report a failure, but cannot undo the writes. */
+	if (pending_writes_are_committed())
+	{
+		disable_timeout(STATEMENT_TIMEOUT, false);
+		QueryCancelPending = false;
+	}
 }
 
 /* Try without a barrier.  If this returns false, the member is as current as after one. */

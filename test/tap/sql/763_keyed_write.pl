@@ -150,6 +150,16 @@ run('SET statement_timeout = 100');
 is(run(update("slowly($N)", key('d'))), '57014', 'a cancel ends the statement');
 run('RESET statement_timeout');
 
+# RETURNING is evaluated again after the commit.
+$follower->safe_psql('postgres', <<'SQL');
+CREATE FUNCTION cancel_after(revision bigint) RETURNS boolean STABLE LANGUAGE sql
+	RETURN revision > current_setting('test.revision')::bigint
+		AND pg_cancel_backend(pg_backend_pid());
+SQL
+run("SELECT set_config('test.revision', store.barrier()::text, false)");
+is(run(update("$N + 1", key('d')) . ', cancel_after(resource_version)'),
+	'UPDATE 1 4=t', 'a cancel that arrives after the last row does not hide the commit');
+
 $follower->safe_psql('postgres', 'SELECT pg_stat_statements_reset()');
 run(update("$N + 1", key($_))) for qw(d d missing);
 is( $follower->safe_psql('postgres',
