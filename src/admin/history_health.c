@@ -131,21 +131,28 @@ history_health_retention(void)
 Problem *
 history_health_quotas(void)
 {
-	Names		names = {0};
+	Names		full = {0};
+	Names		nearly = {0};
+	char	   *text = "";
 	ListCell   *cell;
 
 	if (release_installed() < RELEASE_0_3 || !try_lock("cluster_data"))
 		return NULL;
 	foreach(cell, key_quota_read(GetActiveSnapshot()))
 	{
-		if (key_quota_is_nearly_full(lfirst(cell)))
-			add_name(&names, key_quota_name(lfirst(cell)));
+		const KeyQuota *quota = lfirst(cell);
+
+		if (key_quota_is_nearly_full(quota))
+			add_name(key_quota_is_full(quota) ? &full : &nearly, key_quota_name(quota));
 	}
-	if (names.all == NIL)
+	if (full.all != NIL)
+		text = psprintf("quota is full: %s%s", full.text.data, nearly.all != NIL ? "; " : "");
+	if (nearly.all != NIL)
+		text = psprintf("%squota is nearly full: %s", text, nearly.text.data);
+	if (text[0] == '\0')
 		return NULL;
-	return problem_of_objects(HEALTH_QUOTA_NEARLY_FULL, names.all,
-							  psprintf("quota is nearly full: %s (see store.quotas)",
-									   names.text.data));
+	return problem_of_objects(HEALTH_QUOTA_NEARLY_FULL, list_concat(full.all, nearly.all),
+							  psprintf("%s (see store.quotas)", text));
 }
 
 Problem *

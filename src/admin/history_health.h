@@ -20,7 +20,7 @@ extern Problem *history_health_mirrors(void);
 /* Name the retention rules that are not met. */
 extern Problem *history_health_retention(void);
 
-/* Name the quotas that are nearly full. */
+/* Name the quotas that are full or nearly full. */
 extern Problem *history_health_quotas(void);
 
 /* Name an etcd alarm that a client has raised. */

@@ -181,6 +181,13 @@ is_near(int64 used, int64 limit)
 }
 
 bool
+key_quota_is_full(const KeyQuota *quota)
+{
+	return (quota->limit.keys != NO_LIMIT && quota->used.keys >= quota->limit.keys) ||
+		(quota->limit.bytes != NO_LIMIT && quota->used.bytes >= quota->limit.bytes);
+}
+
+bool
 key_quota_is_nearly_full(const KeyQuota *quota)
 {
 	return is_near(quota->used.keys, quota->limit.keys) ||

@@ -43,7 +43,8 @@ extern List *key_quota_read(Snapshot snapshot);
 /* Return the prefix in the escape format of bytea, as printable ASCII. */
 extern char *key_quota_name(const KeyQuota *quota);
 
-/* Tell whether 90% of either limit is used. */
+/* Tell whether all of either limit is used, or at least 90%. */
+extern bool key_quota_is_full(const KeyQuota *quota);
 extern bool key_quota_is_nearly_full(const KeyQuota *quota);
 
 /* The remaining functions are for the state machine only. */

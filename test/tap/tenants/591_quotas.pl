@@ -44,6 +44,8 @@ is(put('/blue/2', 153), 'ok', 'a write within the limits');
 is(problems(), 'WARNING|{/blue/}', 'health warns at 90%');
 is(put('/blue/3', 14), $NO_SPACE, 'one byte too many is refused');
 is(put('/blue/3', 13), 'ok', 'but the limit can be reached');
+like(sql(q{SELECT message FROM store.problems WHERE code ~ '^quota'}),
+	qr{^quota is full: "/blue/" [(]}, 'and health says so');
 is(put('/blue/3', 13), 'ok', 'a write that adds nothing goes on');
 is(put($_, 300), 'ok', "and so does one to $_") for '/green/1', '/blue0', '/blue';
 is( ask('kv/txn', { success => [ map { { request_put => put_op($_, 1) } } '/green/2',
