@@ -94,12 +94,10 @@ purge_tend(uint64 limit)
 	/* As for a batch: wait until a Raft snapshot is installed, which ends this worker. */
 	LockRelationOid(table_oid("resources"), RowExclusiveLock);
 	worker_check();
-	if (limit < revision)
-		pause_ms = RETRY_MS;
-	else if (history_purge(revision))
+	if (revision <= limit && history_purge(revision))
 		pause_ms = PAUSE_MS;
-	else if (!state_copy_discard() || retention_awaits_deletion(SnapshotSelf, revision) ||
-			 !forget_samples())
+	else if (revision > limit || !state_copy_discard() ||
+			 retention_awaits_deletion(SnapshotSelf, revision) || !forget_samples())
 		pause_ms = RETRY_MS;
 	worker_commit();
 	due_ms = pause_ms == 0 ? 0 : monotonic_ms() + pause_ms;

@@ -5,6 +5,7 @@ import json
 import os
 import random
 import ssl
+import subprocess
 import sys
 import tempfile
 import unittest

@@ -36,7 +36,7 @@ my %FUNCTIONS = (
 	rejoin => [ 'superuser', '' ],
 	keep_identity => [ 'superuser', '' ],
 	is_purged => [ 'grants', '1', 'partly' ], has_purged => [ 'grants', '1' ],
-	purge => [ 'admin', q{'None'} ],
+	purge => [ 'admin', q{''} ],
 	etcd_call => [ 'keys', q{'KV/Range', '\x0a0161'} ],
 	etcd_calls => [ 'keys', q{'{KV/Range}', '{"\\\\x0a0161"}', '{NULL}'} ],
 	etcd_changes => [ 'keys', '0' ],

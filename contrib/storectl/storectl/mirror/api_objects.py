@@ -89,7 +89,9 @@ class Redactor:
     Secret at the stored version, and can thus tell which value the marker stands for.
     """
 
-    def __init__(self, key: bytes, stored: Iterable[Object], *, keeps_records: bool = False) -> None:
+    def __init__(
+        self, key: bytes, stored: Iterable[Object], *, keeps_records: bool = False
+    ) -> None:
         self.keeps_records = keeps_records  # of Helm
         self.key = key
         self.stored = {
