@@ -83,7 +83,7 @@ my @members = map {
 succeeds([ 'certs', '-d', "$top/certs", @members ], 'certificates for new addresses');
 succeeds([ 'init', "$top/certs/$_", '-D', "$top/$_", @confirmed ], "$_ waits") for qw(a b);
 fails([ 'init', "$top/certs/c", '-D', "$top/c", @confirmed ],
-	3, qr/storectl recover/, 'init names the repair');
+	4, qr/storectl recover/, 'init names the repair');
 ($repair) = await_code('addresses_changed');
 killed_after('force_new_cluster', @$repair, @confirmed);
 ($repair) = await_code('recovery_unfinished');

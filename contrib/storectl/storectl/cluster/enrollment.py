@@ -32,16 +32,22 @@ ROLES = {
 }
 
 
+class StepRemains(CommandError):
+    """The server is set up, but only another command can bring it into a cluster."""
+
+
 def not_ready(session: Session) -> str | None:
     state = state_of(session)
     if state.is_out and not state.is_repairing:
-        hint = f'Rebuild it with "storectl member replace {state.name}".'
+        rebuild = f'"storectl member replace {state.name}"'
         if state.problem("data_directory_copied"):
-            hint += (
-                ' If you are moving it, repeat "storectl member move" instead.'
-                ' If the cluster is gone, run "storectl recover".'
+            raise StepRemains(
+                f'the data directory of "{state.name}" is a copy or a restored backup',
+                f"To discard the copy and take the cluster's data, run {rebuild}."
+                ' If you are moving the member, repeat "storectl member move" instead.'
+                ' If the cluster is gone, run "storectl recover".',
             )
-        raise CommandError(state.message, hint)
+        raise CommandError(state.message, f"Rebuild it with {rebuild}.")
     if state.health != "CRITICAL" and state.is_voter:
         return None
     copying = session.value(
@@ -179,8 +185,7 @@ class Enrollment:
     def obstacle(self) -> str | None:
         if self.is_renumbered and self.look_around().is_renumbered and not self.absent:
             message = "all members have new addresses, so they cannot find each other"
-            hint = 'Run "storectl recover", which keeps their data.'
-            raise CommandError(message, hint, Exit.UNAVAILABLE)
+            raise StepRemains(message, 'Run "storectl recover", which keeps their data.')
         try:
             self.learn_members()
             if self.needs_access:

@@ -10,6 +10,9 @@ a standby or a subscriber.  --dry-run shows each change and its effect.
 Members can be initialized in any order; the cluster forms when the last one is.
 If the cluster already exists, the member joins it and gets its roles and grants.
 
+The exit status is 4 if the server is set up, but needs another command before it
+serves, as after a move or the restore of a base backup.  The output names it.
+
 Repeat the command to finish an interrupted run, or to install renewed
 certificates.  A member that has lost its data needs the current directory:
 with an outdated member list, it can found a second cluster.
@@ -34,7 +37,7 @@ from storectl import arguments
 from storectl.access import revocation
 from storectl.bundle import DESCRIPTION, MEMBER_FILES, OUTDATED_DIRECTORY, Bundle
 from storectl.cluster import recording
-from storectl.cluster.enrollment import Enrollment
+from storectl.cluster.enrollment import Enrollment, StepRemains
 from storectl.cluster.member_state import state_of
 from storectl.cluster.ping import Cause
 from storectl.cluster_id import succeeds
@@ -412,5 +415,12 @@ def run(options: Namespace) -> Exit:
         server.control("restart")
     else:
         server.control("reload")
-    set_up()
+    try:
+        set_up()
+    except StepRemains as step:
+        result = {"name": bundle.name, "ready": False, "waiting_for": []}
+        text = f'member "{bundle.name}" is running, but does not serve yet: {step}'
+        report(options, result | {"data_directory": server.data}, text)
+        progress(f"storectl: hint: {step.hint}")
+        return Exit.DEGRADED
     return Exit.OK

@@ -144,6 +144,8 @@ def print_findings(findings: list[Finding]) -> None:
             progress(printable(f"problem: {message}"))
         if command:
             progress(printable(f"hint: {f'on {host}, ' if host else ''}run: {command}"))
+        if host:
+            progress("hint: If that server was set up with -D, add the same option.")
         if advice:
             progress(printable(f"hint: {advice}"))
 
