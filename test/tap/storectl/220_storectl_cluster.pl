@@ -201,9 +201,9 @@ $container->signal('TERM');
 ok($container->finish, 'SIGTERM stops a member in the foreground');
 like(slurp_file($log), qr/transferred leadership.*system is shut down/s, 'it hands over first');
 
-fails([ @admin, qw(member remove e --yes) ], 1, qr/not a member/, 'removing a stranger');
+fails([ @admin, qw(member remove e --yes) ], 0, qr/not a member/, 'removing a stranger');
 fails([ @admin, qw(member remove d) ], 5, qr/will leave/, 'remove needs confirmation');
-succeeds([ @admin, qw(member remove d --yes) ], 'remove');
+succeeds([ @admin, qw(member remove d --yes) ], $_) for 'remove', 'it can be repeated';
 
 # A mistyped address costs no member.
 fails([ @admin, qw(member replace --yes), "c=$address{d}" =~ s/127.0.0.1/127.0.0.2/r ],
@@ -236,7 +236,7 @@ $port{b} = PostgreSQL::Test::Cluster::get_free_port();
 $move[-1] = "b=127.0.0.1:$port{b}:$etcd_port{b}";
 StoreCluster::poll('a leader', sub { sql('a', 'SELECT store.barrier()') =~ /^\d+$/ });
 fails([@move], 4, qr/out of service/, 'an unfinished move of a stopped member is no success');
-fails(init('b', '--yes'), 1, qr/repeat "storectl member move"/, 'the copy starts detached');
+fails(init('b', '--yes'), 4, qr/repeat "storectl member move"/, 'the copy starts detached');
 fails([@move], 5, qr/writes can be lost/, 'resuming a copy needs a confirmation');
 like(succeeds([ @move, '--yes' ], 'move the copy'), qr/is ready/, 'the copy is a voter');
 is(sql('b', 'SELECT node_id FROM store.status'), $node_id, 'it has kept its identity');

@@ -18,7 +18,7 @@ from psycopg2.extensions import make_dsn, parse_dsn
 from storectl.access import revocation
 from storectl.cluster.discovery import Node, Probe
 from storectl.cluster.member_list import SEED, Address
-from storectl.cluster.member_state import DAMAGED, FORKED, MemberState, Phase
+from storectl.cluster.member_state import DAMAGED, FORKED, UNDECIDED, MemberState, Phase
 from storectl.cluster.operations import Operation
 from storectl.cluster.ping import Cause
 from storectl.cluster.survey import Survey
@@ -48,7 +48,7 @@ PERMANENT = ("amcheck_missing", "checksums_off")
 KINDS = {
     "access": ("query_failed",),
     "certificate": ("certificate_expired", "certificate_expiring", "revocation_missing"),
-    "fork": ("history_forked",),
+    "fork": ("history_forked", UNDECIDED),
     "grants": ("grants_differ",),
     "integrity": (*SAFEGUARDS, *DAMAGED, "damage_recurs", "repair_waiting", "repairing"),
     "member list": ("directory_outdated", "member_list_outdated"),
@@ -303,10 +303,18 @@ class Diagnosis:
     def conflicts(self) -> Iterator[Finding]:
         """Find histories between which only the operator can choose."""
         recover, active = self.recover, self.survey.active
-        for node in self.survey.nodes:
-            if node.state.problem(*FORKED):
-                message = "the histories of the members have forked"
-                yield Finding(node.name, "history_forked", message, recover, advice=COMPARES)
+        forked = [node for node in self.survey.nodes if node.state.problem(*FORKED)]
+        for node in forked:
+            message = "the histories of the members have forked"
+            yield Finding(node.name, "history_forked", message, recover, advice=COMPARES)
+        for node in self.peers:
+            if node.state.problem(UNDECIDED) and not forked:
+                message = "the members have different data, and no majority agrees"
+                advice = (
+                    "Start all members, which may settle it. Otherwise choose one, as in"
+                    f' "No majority agrees" in disaster-recovery.md, and run: {recover} --from NAME'
+                )
+                yield Finding(node.name, UNDECIDED, message, advice=advice)
         if len(self.survey.rivals) > 1:
             sides = (
                 f"{id} on {quoted([n.name for n in active if n.state.cluster_id == id])}"
@@ -521,7 +529,7 @@ class Diagnosis:
                 advice = (
                     f'If "{lacking}" missed a grant, run "{sync(holding)}".'
                     f' If "{holding}" missed a revocation, run "{sync(lacking)}".'
-                    " A repair shows within 30 s."
+                    ' "storectl grant --list" shows the grants. A repair shows within 30 s.'
                 )
                 yield Finding(lacking, "grants_differ", "roles or grants differ", advice=advice)
                 return

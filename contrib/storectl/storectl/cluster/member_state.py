@@ -15,6 +15,7 @@ QUERY = """
     FROM store.status s, store.health() h, store.member_state() m
 """
 FORKED = ("log_forked", "history_forked")
+UNDECIDED = "divergence_undecided"
 DAMAGED = ("data_damaged", "log_damaged")
 
 

@@ -28,7 +28,7 @@ from storectl.bundle import MEMBER_SYNTAX, Bundle, Member
 from storectl.cluster import access, member_list, operations, rebuilding, recording
 from storectl.cluster.discovery import Node
 from storectl.cluster.member_list import Address, declare
-from storectl.cluster.member_state import FORKED, state_of
+from storectl.cluster.member_state import FORKED, UNDECIDED, state_of
 from storectl.cluster.survey import Survey
 from storectl.cluster_id import succeeds
 from storectl.database import Login, Session
@@ -135,6 +135,13 @@ class Change:
                 f'Run "storectl status", and rebuild "{source}" through a member of that cluster.',
             )
 
+    def check_agreement(self) -> None:
+        """A new member could get any of the states, and would then outvote the others."""
+        state = state_of(self.session)
+        if state.problem(UNDECIDED) and not state.problem(*FORKED):
+            hint = 'Start all members. If this lasts, run "storectl recover", and choose one.'
+            raise CommandError("the members have different data, and no majority agrees", hint)
+
     def compare_grants(self, target: Session | None) -> None:
         """Without a target, "storectl init" does this later."""
         if target:
@@ -219,6 +226,7 @@ def add(options: Namespace) -> Exit:
     """Add a member, with the roles and grants of the others."""
     member = Member.parse(options.member)
     change = Change(options, member.name)
+    change.check_agreement()
     if change.current and not change.is_at(member):
         hint = 'Use "storectl member move" to keep its data, or "storectl member replace".'
         raise CommandError(f'member "{member.name}" exists at another address', hint)
@@ -245,7 +253,10 @@ def remove(options: Namespace) -> Exit:
     change.listed = next((m for b in bundles for m in b.members if m.name == change.name), None)
     names |= {name for node in change.survey.peers for name, _ in node.known}
     if not (change.current or change.name in names):
-        raise CommandError(f'"{change.name}" is not a member')
+        members = ", ".join(member["name"] for member in change.session.members())
+        warn(f'"{change.name}" is not a member; the members are {members}')
+        report(options, {"removed": None}, "nothing to remove")
+        return Exit.OK
     confirm(options, f'Member "{change.name}" will leave the cluster and stop serving clients.')
     change.evict()
     change.record(None)
@@ -267,6 +278,7 @@ def replace(options: Namespace) -> Exit:
     name, has_address, _ = options.member.partition("=")
     member = Member.parse(options.member) if has_address else None
     change = Change(options, name)
+    change.check_agreement()
     if member is None and change.current is None:
         member = change.listed
         if member is None and name in change.entries:

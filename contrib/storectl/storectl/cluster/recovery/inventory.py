@@ -12,7 +12,7 @@ from storectl import integrity
 from storectl.cluster import old_releases
 from storectl.cluster.discovery import Node, Probe
 from storectl.cluster.member_list import Address, is_connected
-from storectl.cluster.member_state import MemberState, Phase, settled_state_of
+from storectl.cluster.member_state import UNDECIDED, MemberState, Phase, settled_state_of
 from storectl.cluster.operations import Operation, RecoveryRecord
 from storectl.cluster.ping import Cause
 from storectl.cluster.recovery import writes
@@ -138,7 +138,8 @@ def confirm_quorum(node: Replica, timeout: float) -> None:
     node.serves = False
     if node.cluster_id:
         node.state = settled_state_of(node.session, timeout)
-    if node.state.has_leader:
+    # Members that disagree still answer, but nothing can be rebuilt from such a cluster.
+    if node.state.has_leader and not node.state.problem(UNDECIDED):
         node.session.rows("SET statement_timeout = '3s'")
         node.serves = node.session.is_serving()
         node.session.rows("RESET statement_timeout")
@@ -147,7 +148,7 @@ def confirm_quorum(node: Replica, timeout: float) -> None:
 def may_elect(node: Replica, nodes: list[Replica]) -> bool:
     """Tell whether a cluster that does not serve is likely to in a moment."""
     peers = [n for n in nodes if n.is_active and n.cluster_id == node.cluster_id]
-    if not node.is_active or any(peer.serves for peer in peers):
+    if not node.is_active or any(peer.serves or peer.state.problem(UNDECIDED) for peer in peers):
         return False
     names = {peer.name for peer in peers}
     voters = [member for member in node.session.members() if member["role"] == "voter"]

@@ -4,7 +4,7 @@ from dataclasses import dataclass
 
 from storectl.bundle import OUTDATED_DIRECTORY
 from storectl.cluster.member_list import Address
-from storectl.cluster.member_state import Phase
+from storectl.cluster.member_state import DAMAGED, UNDECIDED, Phase
 from storectl.cluster.operations import Operation
 from storectl.cluster.ping import Cause
 from storectl.cluster.recovery import writes
@@ -31,6 +31,19 @@ def follows(source: Replica, node: Replica) -> bool:
     return source.serves and node.is_active and node.cluster_id == source.cluster_id
 
 
+def disagrees(source: Replica, node: Replica) -> bool:
+    """Tell whether equal entries have led to different data, and neither is known to be wrong."""
+    if node is source or node.cluster_id != source.cluster_id:
+        return False
+    if node.corruption or node.state.problem("state_diverged", *DAMAGED):
+        return False
+    kept, other = source.data, node.data
+    if kept.applied == other.applied and not (kept.errors or other.errors):
+        return kept.chain != other.chain
+    undecided = node.state.problem(UNDECIDED)
+    return undecided is not None and source.name in undecided.members
+
+
 def loss(source: Replica, node: Replica) -> writes.Loss:
     """Return the writes of a node that are lost if the source is chosen."""
     kept = source.data
@@ -52,6 +65,8 @@ def loss(source: Replica, node: Replica) -> writes.Loss:
         )
     elif result.doubt:
         result.doubt = f'"{node.name}" may have more, because {result.doubt}'
+    elif not result.indexes and disagrees(source, node):
+        result.doubt = f'"{node.name}" has applied the same writes, but its data differs'
     if follows(source, node):
         # The cluster goes on writing while its members are read.
         bound = min(node.state.applied_index, kept.applied)
@@ -123,6 +138,8 @@ def choose(found: Inventory, candidates: list[Replica]) -> Replica:
     if len({node.cluster_id for node in candidates}) > 1:
         raise CommandError("the members belong to separate clusters", hint)
     sound = [node for node in candidates if not node.corruption]
+    if all(node.state.problem(UNDECIDED) for node in candidates):
+        raise CommandError("the members have different data, and no majority agrees", hint)
     if mendable := [node for node in candidates if node.bad_indexes]:
         hint = "\n".join(map(describe_mending, mendable))
     elif not sound and (whole := [node for node in candidates if node.has_only_bad_history]):
