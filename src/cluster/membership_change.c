@@ -80,6 +80,33 @@ answer_done(const QueuedRecord *record)
 	return false;
 }
 
+/*
+ * Return the entry of this node if it is the only member, and store.node_name gives it another
+ * name.  With other members, the name is in their settings and certificates, and must stay.
+ * A default name follows the server's address and cluster_name, so it renames nothing.
+ */
+static Member *
+find_misnamed_self(Membership *membership)
+{
+	Member	   *self = membership_find(membership, this_node.id);
+
+	if (membership->n_members > 1 || self == NULL || store_node_name[0] == '\0' ||
+		strcmp(self->name, store_node_name) == 0)
+		return NULL;
+	return self;
+}
+
+static void
+take_own_name(Membership *next)
+{
+	Member	   *self = find_misnamed_self(next);
+
+	if (self == NULL)
+		return;
+	memset(self->name, 0, sizeof(self->name));
+	strlcpy(self->name, store_node_name, sizeof(self->name));
+}
+
 /* ------------------------------------------------------------------------
  * Admission
  * ------------------------------------------------------------------------
@@ -125,6 +152,7 @@ begin_admission(const QueuedRecord *record, const struct raft *node,
 							  psprintf("the cluster uses version %d of the protocol, and the joining node understands versions up to %d",
 									   next.version, request->understands),
 							  NULL, "Upgrade the extension's library on the joining node, and run ALTER EXTENSION store UPDATE there.");
+	take_own_name(&next);		/* this is the last chance */
 	member = membership_find_name(&next, request->name);
 	if (member != NULL)
 		return admit_again(record, node, member, request);
@@ -405,6 +433,19 @@ membership_change_move(uint64 id, const char *conninfo, struct raft_event *event
 		return false;
 	memset(member->conninfo, 0, sizeof(member->conninfo));
 	strlcpy(member->conninfo, conninfo, sizeof(member->conninfo));
+	membership_change_propose(&next, event, entry);
+	return true;
+}
+
+bool
+membership_change_rename(struct raft_event *event, LogEntry *entry)
+{
+	Membership	next;
+
+	if (find_misnamed_self(configuration_current()) == NULL)
+		return false;
+	next = *configuration_current();
+	take_own_name(&next);
 	membership_change_propose(&next, event, entry);
 	return true;
 }

@@ -47,6 +47,9 @@ extern bool membership_change_promote(raft_id id, struct raft_event *event, LogE
 extern bool membership_change_move(uint64 id, const char *conninfo, struct raft_event *event,
 								   LogEntry *entry);
 
+/* The same, to give the only member the name in store.node_name. */
+extern bool membership_change_rename(struct raft_event *event, LogEntry *entry);
+
 /*
  * Raise the version of commands that the cluster uses, if it may.
  *

@@ -497,7 +497,12 @@ static void
 tend_members(void)
 {
 	char	   *address;
+	LogEntry	entry;
 
+	if (worker.update.state == RAFT_LEADER &&
+		membership_change_rename(new_event(RAFT_CONFIG_PROPOSED), &entry) &&
+		step(&entry) == RAFT_OK)
+		ereport(LOG, (errmsg("this member is now named \"%s\"", store_node_name)));
 	if (!worker.removed &&
 		discovery_tend(&worker.node, &worker.update, worker.now_ms,
 					   worker.options.election_timeout_ms, &address))

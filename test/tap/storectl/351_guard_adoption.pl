@@ -4,6 +4,7 @@ use strict;
 use warnings;
 
 use File::Copy qw(copy);
+use JSON::PP;
 use PostgreSQL::Test::Cluster;
 use PostgreSQL::Test::Utils;
 use StoreCluster;
@@ -55,7 +56,27 @@ copy("$top/crt", "$server.crt") or die "copy: $!";
 
 $node->safe_psql('postgres', 'CREATE EXTENSION store');
 $node->safe_psql('postgres', 'SELECT store.barrier()');
-refuses($state, [@init], 1, qr/belongs to member "old".*DROP EXTENSION/s,
-	'a member that was set up by hand');
+
+succeeds([ 'certs', '-d', "$top/later", 'b=127.0.0.1:1:2', "a=$address" ], 'certs');
+refuses($state, [ 'init', "$top/later/a", @init[ 2 .. $#init ] ],
+	1, qr/store of its own.*first member, which is "b".*DROP EXTENSION/s,
+	'a store on another server than the first');
+
+my $description = "$top/certs/a/cluster.json";
+my $unrecorded = slurp_file($description);
+my $other_id = '01234567-89ab-4def-8123-456789abcdef';
+overwrite($description, encode_json({ %{ decode_json($unrecorded) }, cluster_id => $other_id }));
+refuses($state, [@init], 1, qr/store of its own.*DROP EXTENSION/s, 'a store of another cluster');
+overwrite($description, $unrecorded);
+
+$node->append_conf('postgresql.conf', 'store.etcd_anonymous_role = postgres');
+refuses($state, [@init], 1, qr/to anyone who can connect/, 'anonymous clients of a trial');
+
+my $cluster = StoreCluster->new(nodes => 2);
+my ($member) = $cluster->nodes;
+succeeds([ 'certs', '-d', "$top/pair", 'a=127.0.0.1:' . $member->port . ':1' ], 'certs');
+refuses(sub { files(glob($member->data_dir . '/*.conf')) },
+	[ 'init', "$top/pair/a", '--yes', '-D', $member->data_dir ],
+	1, qr/belongs to member "node1".*DROP EXTENSION/s, 'a member of a larger cluster');
 
 done_testing();

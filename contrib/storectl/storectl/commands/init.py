@@ -9,6 +9,7 @@ a standby or a subscriber.  --dry-run shows each change and its effect.
 
 Members can be initialized in any order; the cluster forms when the last one is.
 If the cluster already exists, the member joins it and gets its roles and grants.
+If the first member's server holds a one-member store, the cluster keeps its data.
 
 The exit status is 4 if the server is set up, but needs another command before it
 serves, as after a move or the restore of a base backup.  The output names it.
@@ -38,7 +39,7 @@ from storectl.access import revocation
 from storectl.bundle import DESCRIPTION, MEMBER_FILES, OUTDATED_DIRECTORY, Bundle
 from storectl.cluster import recording
 from storectl.cluster.enrollment import Enrollment, StepRemains
-from storectl.cluster.member_state import state_of
+from storectl.cluster.member_state import Phase, state_of
 from storectl.cluster.ping import Cause
 from storectl.cluster_id import succeeds
 from storectl.database import Session
@@ -114,12 +115,51 @@ def find_database(server: Server, name: str) -> Session | None:
     return session
 
 
+def former_name(session: Session | None, bundle: Bundle) -> str | None:
+    """Return the name of the server's member, unless it has none or has the bundle's."""
+    name = state_of(session).name if session and session.has_extension() else bundle.name
+    return None if name == bundle.name else name
+
+
+def is_alone(session: Session) -> bool:
+    """Only such a member takes a new name from store.node_name."""
+    return state_of(session).is_voter and len(session.members()) == 1
+
+
+def await_name(session: Session, bundle: Bundle, timeout: float) -> None:
+    def obstacle() -> str | None:
+        if not session.has_extension():
+            return None
+        state = state_of(session)
+        if state.name != bundle.name and is_alone(session):
+            return f'member "{state.name}" is being renamed'
+        return "the member is starting" if state.phase == Phase.STARTING else None
+
+    wait_for(obstacle, timeout)
+
+
 def check_adoptable(server: Server, bundle: Bundle) -> None:
     if (server.data / "standby.signal").exists():
         raise CommandError(f"the server in {server.data} is a standby")
     session = find_database(server, bundle.database) if server.is_running() else None
-    if session and session.has_extension() and (name := state_of(session).name) != bundle.name:
+    name = former_name(session, bundle)
+    if session is None or name is None:
+        return
+    if not is_alone(session):
         raise configuration.other_member_error(server, name, bundle)
+    # The others join the first member.  Two members with data would be two clusters.
+    first = bundle.members[0].name
+    if not bundle.accepts(str(session.cluster_id())):
+        advice = 'To keep it, make it a cluster of its own, with a new "storectl certs" directory.'
+    elif bundle.name != first:
+        advice = f'To keep it, make this server the first member, which is "{first}".'
+    else:
+        return
+    raise CommandError(
+        f'{server.data} holds a store of its own, which "{bundle.name}" cannot bring into the'
+        " cluster",
+        f"{advice} To discard it, with all data and grants, run DROP EXTENSION store there.",
+    )
 
 
 def confirm_adoption(server: Server, bundle: Bundle, options: Namespace) -> None:
@@ -129,11 +169,13 @@ def confirm_adoption(server: Server, bundle: Bundle, options: Namespace) -> None
         "SELECT max(oid) >= 16384 FROM (SELECT oid FROM pg_class UNION ALL"
         " SELECT oid FROM pg_database UNION ALL SELECT oid FROM pg_roles) AS objects"
     ):
-        confirm(
-            options,
+        text = (
             f"The existing server in {server.data} will get the cluster's TLS certificate and CA,"
-            f" accept connections on port {bundle.member.port}, and be restarted.",
+            f" accept connections on port {bundle.member.port}, and be restarted."
         )
+        if name := former_name(session, bundle):
+            text += f' Its store is kept, and member "{name}" is renamed to "{bundle.name}".'
+        confirm(options, text)
 
 
 def pending_restart(server: Server) -> str | None:
@@ -183,6 +225,7 @@ def find_obstacles(
     if is_first:
         errors += startup.of_revocation_lists(server, values, files[bundle.directory / "ca.crt"])
         errors += startup.of_connections(server, values, len(bundle.members))
+        errors += startup.of_anonymous_clients(values, dict(options.set))
     if restart_reasons(server, files):
         errors += startup.obstacles(server, values, set(files))
     raised = neighbors.raised_settings(server, configuration.changed_settings(server, files))
@@ -303,6 +346,7 @@ def enroll(server: Server, bundle: Bundle, source: Bundle, options: Namespace) -
         server.connect("postgres").rows(comment, configuration.DATABASE_COMMENT)
         session = server.connect(bundle.database)
     major_upgrade.resume(server, session, bundle.name, options.upgraded_from)
+    await_name(session, bundle, options.timeout)
     enrollment = Enrollment(session, bundle, source, partial(confirm, options), options.timeout)
     enrollment.look_around().check_unfinished()
     enrollment.provision()
@@ -358,6 +402,9 @@ def dry_run(source: Bundle, contents: dict[str, bytes], options: Namespace) -> E
         bundle, files = plan(server, source, contents, options)
         errors = find_obstacles(server, bundle, files, options)
         changes = preview.of_server(server, bundle, files, bool(restart_reasons(server, files)))
+        session = find_database(server, bundle.database) if server.is_running() else None
+        if name := former_name(session, bundle):
+            changes.append(preview.of_renaming(name, bundle))
     report(options, changes, preview.as_text(changes))
     raise_all(errors)
     return Exit.OK

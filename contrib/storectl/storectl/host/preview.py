@@ -44,6 +44,11 @@ def of_database(bundle: Bundle) -> Change:
     )
 
 
+def of_renaming(name: str, bundle: Bundle) -> Change:
+    text = f'rename member "{name}" to "{bundle.name}"'
+    return change(text, "The store keeps its data, history and grants.")
+
+
 def of_new_server(bundle: Bundle) -> list[Change]:
     text = f"create and start a server on port {bundle.member.port}"
     effect = "It has data checksums, TLS and the production settings. No other server is changed."

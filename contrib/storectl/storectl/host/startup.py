@@ -75,3 +75,12 @@ def of_connections(server: Server, values: dict[str, str], n_members: int) -> li
         return []
     problem = f"max_connections is too low: the store and the superusers' reserve take {needed}"
     return [CommandError(problem, f"{UNCHANGED} Raise it with --set.")]
+
+
+def of_anonymous_clients(values: dict[str, str], given: dict[str, str]) -> list[CommandError]:
+    """A trial can have left this setting, and the endpoint is about to get another address."""
+    name = "store.etcd_anonymous_role"
+    if not values.get(name) or name in given:
+        return []
+    problem = f'{name} would give the privileges of "{values[name]}" to anyone who can connect'
+    return [CommandError(problem, f'{UNCHANGED} Repeat the command with "-c {name}=".')]
