@@ -8,7 +8,12 @@
 #   <!-- test: SHELL -->        run this first; "use b" lets SQL go to host b
 #   <!-- not run: REASON -->    the next block is shown only
 #   <!-- output -->             the previous block must print the next one
+#   <!-- output, roughly -->    the same, but numbers and the widths of columns can differ
 #   <!-- needs: PROGRAMS -->    the document is run only if it is asked for by name
+#   <!-- follows: DOCUMENT -->  the document continues that one, in the same shell
+#   <!-- ports: NUMBERS -->     free ports take the place of these, in all commands
+#
+# To run only some documents: scripts/test DOCUMENTS='doc/etcd.md README.md' 103
 #
 # A block runs as a role with just the grants that the page's visible text names:
 #
@@ -40,6 +45,7 @@ use Test::More;
 my $top = "$FindBin::RealBin/../..";
 my %languages = map { $_ => 1 } split ' ', $ENV{LANGUAGES} // 'python';
 my $nss_wrapper = Borrowed::library('libnss_wrapper.so');
+@ARGV = split ' ', $ENV{DOCUMENTS} // '' if !@ARGV;
 my @documents = @ARGV ? @ARGV : map { s{^\Q$top\E/}{}r }
   ("$top/README.md", sort glob("$top/doc/*.md $top/contrib/*/README.md"));
 
@@ -65,16 +71,38 @@ sub roles_named
 	return @named;
 }
 
-# What there is to do in a document: [kind, line, text, expected output, grants].
+sub pattern_of
+{
+	my ($output, $is_rough) = @_;
+	my %loose = (number => '\d+', blank => ' +', rule => '-+');
+	my $pattern = quotemeta $output;
+
+	$pattern = join '',
+	  map { $loose{ /^\d/ ? 'number' : /^ / ? 'blank' : /^--/ ? 'rule' : '' } // quotemeta }
+	  $output =~ /(\d+| +|--+|.)/gs
+	  if $is_rough;
+	return qr/^$pattern/m;
+}
+
+sub predecessor
+{
+	my ($document) = @_;
+
+	return slurp_file("$top/$document") =~ /^<!-- follows: (.*) -->$/m ? $1 : ();
+}
+
+# What there is to do in a document: [kind, place, text, pattern of the output, grants].
 sub steps
 {
 	my ($document) = @_;
-	my ($kind, $line, $text, $reason, $is_output, @steps);
+	my ($kind, $place, $text, $reason, $is_output, $is_rough);
+	my @steps = map { steps($_) } predecessor($document);
 	my ($number, $prose, $depth, $section_depth, %grants) = (0, '', 0, 0);
 
 	for (split /^/, slurp_file("$top/$document"))
 	{
-		$number++;
+		my $here = "$document:" . ++$number;
+
 		if (!defined $kind && /^(?:```|(#+) )/)
 		{
 			my ($heading, %named) = ($1, roles_named($prose));
@@ -90,19 +118,19 @@ sub steps
 			$reason //= "$kind is not in LANGUAGES"
 			  if $kind =~ /^(?:python|go|js|java)$/ && !$languages{$kind};
 			$kind = 'not run' if defined $reason;
-			push @steps, [ $kind, $line, $kind eq 'not run' ? $reason : $text, undef,
+			push @steps, [ $kind, $place, $kind eq 'not run' ? $reason : $text, undef,
 				delete $grants{example} // $grants{section} // $grants{page} ]
 			  if $kind =~ /^(?:sh|sql|python|go|js|java|not run)$/;
-			$steps[-1][3] = $text if $is_output;
+			$steps[-1][3] = pattern_of($text, $is_rough) if $is_output;
 			undef $is_output;
 			undef $kind;
 			undef $reason;
 		}
 		elsif (defined $kind) { $text .= $_ }
-		elsif (/^```(\S+)/) { ($kind, $line, $text) = ($1, $number, '') }
-		elsif (/^<!-- needs: (.*) -->$/) { push @steps, [ 'needs', $number, $1 ] }
-		elsif (/^<!-- test: (.*) -->$/) { push @steps, [ 'test', $number, "$1\n" ] }
-		elsif (/^<!-- output -->$/) { $is_output = 1 }
+		elsif (/^```(\S+)/) { ($kind, $place, $text) = ($1, $here, '') }
+		elsif (/^<!-- (needs|ports): (.*) -->$/) { push @steps, [ $1, $here, $2 ] }
+		elsif (/^<!-- test: (.*) -->$/) { push @steps, [ 'test', $here, "$1\n" ] }
+		elsif (/^<!-- output(, roughly)? -->$/) { ($is_output, $is_rough) = (1, $1) }
 		elsif (/^<!-- not run: (.*) -->$/) { $reason = $1 }
 		elsif (!/^<!--/) { $prose .= $_ }
 	}
@@ -111,16 +139,16 @@ sub steps
 
 sub shell_of
 {
-	my ($kind, $line, $text, undef, $grants) = @_;
+	my ($kind, $place, $text, undef, $grants) = @_;
 	$text = "psql -X -v ON_ERROR_STOP=1 <<'END_OF_BLOCK'\n${text}END_OF_BLOCK\n"
 	  if $kind eq 'sql';
 	$text = "run_$kind <<'END_OF_BLOCK'\n${text}END_OF_BLOCK\n" if $languages{$kind};
 	$text = join(' ', 'assume_role', map { "'$_'" } @$grants) . "\n${text}leave_role\n"
 	  if $kind ne 'test' && "@{ $grants //= [] }" ne 'superuser';
-	return "echo '## $line'\n$text";
+	return "echo '## $place'\n$text";
 }
 
-local $ENV{PATH} = "$ENV{PATH}:" . dirname(Borrowed::program('etcdctl'));
+local $ENV{PATH} = join ':', $ENV{PATH}, map { dirname(Borrowed::program($_)) } qw(etcdctl etcd);
 local $ENV{LD_PRELOAD} = $nss_wrapper;
 local $ENV{PGPORT} = PostgreSQL::Test::Cluster::get_free_port();
 # a slow machine may take longer to elect a leader than people wait for
@@ -149,32 +177,34 @@ sub finish_one
 {
 	my $pid = wait;
 	my $failed = $? != 0;
-	my ($document, $log, @run) = @{ delete $running{$pid} };
+	my ($log, @run) = @{ delete $running{$pid} };
 	my $output = slurp_file($log);
 
-	my ($before, %output) = split /^## (\d+)\n/m, $output;
+	my ($before, %output) = split /^## (\S+:\d+)\n/m, $output;
 	my @reached = grep { exists $output{ $_->[1] } } @run;
 	for my $step (@run)
 	{
-		my ($kind, $line, undef, $expected) = @$step;
-		my $is_well = exists $output{$line} && !($failed && $step == $reached[-1]);
+		my ($kind, $place, undef, $expected) = @$step;
+		my $is_well = exists $output{$place} && !($failed && $step == $reached[-1]);
 
 		next if $kind eq 'test' && $is_well;
-		ok($is_well, "$document:$line: $kind")
-		  or diag($output{$line} // ($before || 'not reached'));
-		like($output{$line} =~ s/ +$//gmr, qr/^\Q$expected\E/m, "$document:$line: output")
+		ok($is_well, "$place: $kind")
+		  or diag($output{$place} // ($before || 'not reached'));
+		like($output{$place} =~ s/ +$//gmr, $expected, "$place: output")
 		  if $is_well && defined $expected;
 	}
 	return;
 }
 
-for my $document (@documents)
+my %is_continued = map { $_ => 1 } map { predecessor($_) } @documents;
+
+for my $document (grep { !$is_continued{$_} } @documents)
 {
 	my @steps = steps($document);
-	my @run = grep { $_->[0] !~ /^(?:not run|needs)$/ } @steps;
+	my @run = grep { $_->[0] !~ /^(?:not run|needs|ports)$/ } @steps;
 	my ($needs) = map { $_->[2] } grep { $_->[0] eq 'needs' } @steps;
 
-	note("$document:$_->[1] is not run: $_->[2]") for grep { $_->[0] eq 'not run' } @steps;
+	note("$_->[1] is not run: $_->[2]") for grep { $_->[0] eq 'not run' } @steps;
 	my @examples = grep { $_->[0] ne 'test' } @run or next;
 	my @limited = grep { "@{ $_->[4] // [] }" ne 'superuser' } @examples;
 
@@ -190,6 +220,13 @@ for my $document (@documents)
 		next if !@ARGV;
 		is("@missing", '', "$document: the programs that it needs are on the PATH");
 		next if @missing;
+	}
+
+	for my $port (map { split ' ', $_->[2] } grep { $_->[0] eq 'ports' } @steps)
+	{
+		my $free = PostgreSQL::Test::Cluster::get_free_port();
+
+		$_->[2] =~ s/\b$port\b/$free/g for @run;
 	}
 
 	my $folder = PostgreSQL::Test::Utils::tempdir_short;
@@ -214,7 +251,7 @@ for my $document (@documents)
 	finish_one() if keys %running >= $max_running;
 	my $pid = fork // die "could not fork: $!";
 	exec('bash', '-e', '-o', 'pipefail', $script) or POSIX::_exit(127) if $pid == 0;
-	$running{$pid} = [ $document, $log, @run ];
+	$running{$pid} = [ $log, @run ];
 }
 finish_one() while %running;
 
