@@ -143,6 +143,13 @@ container:
 mutants:
 	scripts/mutants $(ONLY)
 
+.PHONY: site serve-site
+site:
+	scripts/site
+
+serve-site:
+	scripts/site serve
+
 .PHONY: check-style check-symbols
 check-style:
 	scripts/check-style
@@ -154,6 +161,8 @@ check-symbols: store$(DLSUFFIX) $(DATA_built)
 help:
 	@echo 'make                 build the extension (WERROR= to let warnings pass)'
 	@echo 'make install         install it (DESTDIR=... for another root)'
+	@echo 'make site            the manual as a site, in build/site'
+	@echo 'make serve-site      the same with its search, on http://127.0.0.1:8000'
 	@echo 'make installcheck    SQL tests in database "postgres" of the server at PGHOST, PGPORT,'
 	@echo '                     which must preload store and not have the extension yet'
 	@echo 'make tap             tests with several servers (PROVE_TESTS=test/tap/x.pl for one)'

@@ -1,8 +1,8 @@
 # shellcheck shell=bash
 #
 # tools.sh
-#	  Test tools that the distribution lacks: Python linters, a recent Go, and
-#	  other builds of PostgreSQL.
+#	  Test tools that the distribution lacks: Python linters, MkDocs, a recent Go,
+#	  and other builds of PostgreSQL.
 #
 # Sourced after lib.sh.  Each tool is installed once into $STORE_CACHE, where the
 # unprivileged user can read it.  The cache can be deleted between runs.
@@ -77,6 +77,20 @@ install_python_linters()
 provide_python_linters()
 {
 	cached "$PYTHON_LINTERS" install_python_linters && say "$STORE_CACHE/$PYTHON_LINTERS/bin"
+}
+
+install_mkdocs()
+{
+	/usr/bin/python3 -m venv "$1" && "$1/bin/pip" install -q -r doc/site/requirements.txt
+}
+
+# Print the directory that contains mkdocs.  Debian's is too old to check anchors.
+provide_mkdocs()
+{
+	local name
+
+	name=mkdocs-$(/usr/bin/python3 -V | cat - doc/site/requirements.txt | checksum)
+	cached "$name" install_mkdocs && say "$STORE_CACHE/$name/bin"
 }
 
 # An existing toolchain is copied, because it may be in a private home directory.
