@@ -80,15 +80,38 @@ nav:
       - History in SQL: history.md
   - Operating:
       - Running a cluster:
-          - operations.md
+          - Overview: operations.md
           - monitoring.md
           - security.md
           - upgrades.md
           - host-server.md
+          - table-maintenance.md
+      - Members:
+          - add-member.md
+          - remove-member.md
+          - restart-member.md
+          - move-member.md
+          - change-addresses.md
+          - membership-in-sql.md
+      - Certificates:
+          - renew-certificates.md
+          - replace-ca.md
+      - Backups:
+          - backup.md
+          - restore.md
+          - base-backup.md
+          - export-import.md
       - Failures:
           - troubleshooting.md
-          - disaster-recovery.md
+          - quorum-loss.md
+          - replace-member.md
+          - detached-member.md
           - damage.md
+          - divergence.md
+          - forks.md
+          - interrupted-operations.md
+          - disk-space.md
+          - long-transactions.md
       - Replacing etcd:
           - kubernetes.md
           - migration.md

@@ -28,7 +28,7 @@ from storectl.cluster import (
     refounding,
     rotation_checks,
 )
-from storectl.cluster.diagnosis import KINDS, Commands, Diagnosis
+from storectl.cluster.diagnosis import KINDS, RUNBOOKS, Commands, Diagnosis
 from storectl.cluster.discovery import Discovery, Node, Probe
 from storectl.cluster.enrollment import Enrollment
 from storectl.cluster.member_list import Address
@@ -227,6 +227,12 @@ class Surveys(unittest.TestCase):
             session = old_member(("detached", OLD, f"this node is detached: {reason}"))
             state = member_state.state_of(session)
             self.assertEqual((state.phase, state.problems), (phase, [problem]))
+
+    def test_runbooks_exist(self):
+        known = {code for codes in KINDS.values() for code in codes}
+        for page, codes in RUNBOOKS.items():
+            self.assertTrue((Path(__file__).parents[2] / "doc" / page).exists(), page)
+            self.assertLessEqual(set(codes), known)
 
     def test_codes_are_documented(self):
         manual = (Path(__file__).parents[2] / "doc/troubleshooting.md").read_text()

@@ -117,6 +117,10 @@ storectl()
 			--listen "$(address_of "$host")" -c "listen_addresses=$host"
 		return
 	fi
+	if [[ $1 == certs && ${2:-} == --r@(evoke|otate-ca) ]]; then
+		command storectl "$@"
+		return
+	fi
 	for word; do
 		if [[ $word == [a-f]=[a-f] ]]; then
 			moved_to[${word%=*}]=${word#*=}
@@ -126,8 +130,17 @@ storectl()
 		fi
 		arguments+=("$word")
 	done
-	[[ $1 != certs || $2 == --revoke ]] || arguments+=(--san "$(address_of a)")
+	[ "$1" != certs ] || arguments+=(--san "$(address_of a)")
 	command storectl "${arguments[@]}"
+}
+
+# interrupt PATTERN ARGUMENT...: run storectl, and kill it after the first statement that matches.
+interrupt()
+{
+	local status=0
+
+	/usr/bin/python3 -B "$SOURCES/test/tap/lib/kill_after.py" "$@" || status=$?
+	[ $status -eq 137 ]
 }
 
 # etcdctl does not use nss_wrapper, and its default timeouts are short for a loaded machine.

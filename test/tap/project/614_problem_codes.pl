@@ -31,6 +31,15 @@ my @exported = map { /'(\w+)'/g }
 ok(@exported, 'the exporter looks for codes');
 is_deeply([ grep { !$severity{$_} } @exported ], [], 'all of which exist');
 
+my ($tasks) = text_of('doc/troubleshooting.md') =~ /^## Find the runbook\n(.*?)^##/ms;
+my $all_codes = $manual . text_of('doc/troubleshooting.md');
+is_deeply([ grep { $all_codes !~ /^\| `$_` \|/m } $tasks =~ /`(\w+)`/g ],
+	[], 'the table of runbooks names only codes that exist');
+
+my (undef, @alerts) = split /- alert: /, text_of('contrib/monitoring/alerts.yaml');
+is_deeply([ grep { !(/^ +runbook: (\S+)$/m && -f "$ENV{TESTDIR}/$1") } @alerts ],
+	[], 'each alert names a page of the manual');
+
 my @states = text_of('src/admin/member_state.c') =~ /return "(\w+)";/g;
 my ($section) = $manual =~ /^## Member state\n(.*?)^##/ms;
 ok(@states, 'there are member states');

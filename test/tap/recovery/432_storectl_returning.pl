@@ -61,9 +61,10 @@ like($out, qr/applied \(ConfigMap\): read it on b$/m, 'the member to read from i
 like($out, qr/logged \(ConfigMap\): only in the log of b and c\n.*tables show 1 of these/,
 	'so is the write that no table shows');
 
-my ($section) = $out =~ /see "(.*)" in disaster-recovery.md/;
-my $manual = slurp_file("$ENV{TESTDIR}/doc/disaster-recovery.md");
-my ($rescue) = $manual =~ /^### \Q$section\E\n.*?^```sh\n(.*?)^```/ms;
+my ($section) = $out =~ /see "(.*)" in forks.md/;
+my $manual = join '', map { slurp_file("$ENV{TESTDIR}/doc/$_") }
+  qw(forks.md backup.md export-import.md);
+my ($rescue) = $manual =~ /^## \Q$section\E\n.*?^```sh\n(.*?)^```/ms;
 {
 	local @ENV{qw(PGHOST PGPORT PGDATABASE)} = ($top, port('c'), 'postgres');
 	($status) = capture('bash', '-ec', "cd $top; umask 022\n" . ($rescue // 'false'));
@@ -94,6 +95,8 @@ for my $file (qw(backup.snapshot resources))
 	($status) = capture('bash', '-c', "cd $top; export PGDATABASE=template1\n$recipe");
 	ok($status && $size == -s "$top/$file", "a failure is reported, and keeps $file");
 	next unless $file eq 'resources';
+	($recipe) = grep { /store\.import\(/ } $manual =~ /^```sh\n(.*?)^```/gms;
+	is((capture('bash', '-c', "cd $top\n$recipe"))[0], 0, 'the export can be imported');
 	($status) = capture('bash', '-c', "cd $top\n" . $recipe =~ s/FROM 'resources'/FROM 'missing'/r);
 	isnt($status, 0, 'an import that cannot read its file fails');
 }

@@ -6,7 +6,7 @@ use warnings;
 use Installation;
 use PostgreSQL::Test::Utils;
 use StoreCluster;
-use Storectl qw(succeeds);
+use Storectl qw(fails succeeds);
 use StorectlAdvice qw(await_code await_health killed_after);
 use StorectlGuards qw(refuses);
 use Test::More;
@@ -27,7 +27,7 @@ sub letters
 	} @nodes;
 }
 
-sub identities { return sql($one, 'SELECT name, node_id FROM store.members ORDER BY 1') . letters() }
+sub identities { return sql($one, 'SELECT node_id FROM store.members ORDER BY 1') . letters() }
 
 # Two libraries apply a deletion in their own ways.  All tables pass their integrity checks, and
 # replaying the log gives the state of node1.
@@ -60,6 +60,8 @@ refuses(\&identities, [ qw(member add node4=127.0.0.1:1), @confirmed ],
 my (undef, $codes, $repair) = await_code('divergence_undecided', @login);
 is("@$repair[0, -2, -1]", 'recover --from NAME', 'status advises a recovery');
 is("@$codes", 'divergence_undecided', 'and nothing else');
+fails([ 'status', @login ], '[34]', qr/^runbooks in the manual: divergence.md$/m,
+	'and names its runbook');
 
 # Detached members no longer compare their digests.
 killed_after('SELECT store.detach', qw(recover --from node3), @confirmed) for 1 .. 3;

@@ -62,6 +62,18 @@ KINDS = {
     "second cluster": ("directory_of_other_cluster", "former_cluster_running", "second_cluster"),
     "unfinished operation": ("cutover_unfinished", "recovery_unfinished", "restore_unfinished"),
 }
+# The pages of the manual for the problems that take more than one command.
+RUNBOOKS = {
+    "change-addresses.md": ("addresses_changed",),
+    "damage.md": KINDS["integrity"],
+    "detached-member.md": ("member_not_voting",),
+    "divergence.md": (UNDECIDED,),
+    "forks.md": ("former_cluster_running", "history_forked", "second_cluster"),
+    "interrupted-operations.md": KINDS["unfinished operation"],
+    "quorum-loss.md": ("no_leader", "no_quorum", "standby_not_promoted"),
+    "renew-certificates.md": ("certificate_expired", "certificate_expiring"),
+    "replace-member.md": ("extension_missing", "member_unreachable"),
+}
 
 
 @dataclass(frozen=True)
@@ -76,6 +88,11 @@ class Finding:
     @property
     def kind(self) -> str:
         return next(kind for kind, codes in KINDS.items() if self.code in codes)
+
+    @property
+    def runbook(self) -> str:
+        pages = (page for page, codes in RUNBOOKS.items() if self.code in codes)
+        return next(pages, "troubleshooting.md")
 
 
 @dataclass(frozen=True)
@@ -94,7 +111,7 @@ def quoted(names: list[str]) -> str:
 
 def repair_finding(name: str, state: MemberState) -> Finding:
     if state.problem("repair_waiting") and not state.problem("repairing"):
-        advice = 'If this lasts, run "storectl verify", and see "Damaged members" in the manual.'
+        advice = 'If this lasts, run "storectl verify".'
         return Finding(name, "repair_waiting", f'"{name}" waits for its repair', advice=advice)
     advice = "Wait for it, and check its disk. store.damage_log has the evidence."
     return Finding(name, "repairing", f'"{name}" repairs itself', advice=advice)
@@ -311,8 +328,8 @@ class Diagnosis:
             if node.state.problem(UNDECIDED) and not forked:
                 message = "the members have different data, and no majority agrees"
                 advice = (
-                    "Start all members, which may settle it. Otherwise choose one, as in"
-                    f' "No majority agrees" in disaster-recovery.md, and run: {recover} --from NAME'
+                    "Start all members, which may settle it. Otherwise choose the one whose data"
+                    f" to keep, and run: {recover} --from NAME"
                 )
                 yield Finding(node.name, UNDECIDED, message, advice=advice)
         if len(self.survey.rivals) > 1:

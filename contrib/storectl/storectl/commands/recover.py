@@ -44,7 +44,7 @@ from storectl.output import (
 HEADER = ("NAME", "ADDRESS", "CLUSTER", "STATE", "LAST INDEX", "TERM", "LAST WRITE")
 NAMES_SHOWN = 20
 MIRROR_RECORDS = "store/mirror:"  # as in storectl.etcd.client, which needs gRPC
-RESCUE = 'see "Rescue discarded writes" in disaster-recovery.md'
+RESCUE = 'see "Rescue discarded writes" in forks.md'
 # A member repeats a failed check of the others within 10 s; see src/admin/member_check.c.
 SETTLING_SECONDS = 30
 CAUSED_BY_REBUILDING = (

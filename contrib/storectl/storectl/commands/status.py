@@ -112,7 +112,8 @@ def describe_place(place: Place, survey: Survey, findings: list[Finding]) -> Row
         row |= {"state": word, "health": "UNKNOWN", "problems": place.probe.reason}
         codes = codes or ["member_unreachable"]
     row["codes"] = list(dict.fromkeys(codes))
-    return row | {"findings": [asdict(finding) | {"kind": finding.kind} for finding in own]}
+    described = [asdict(each) | {"kind": each.kind, "runbook": each.runbook} for each in own]
+    return row | {"findings": described}
 
 
 def cells(row: Row) -> list[object]:
@@ -148,6 +149,8 @@ def print_findings(findings: list[Finding]) -> None:
             progress("hint: If that server was set up with -D, add the same option.")
         if advice:
             progress(printable(f"hint: {advice}"))
+    if pages := dict.fromkeys(finding.runbook for finding in findings):
+        progress(f"runbooks in the manual: {', '.join(pages)}")
 
 
 def run(options: Namespace) -> Exit:

@@ -36,7 +36,7 @@ def run(options: Namespace) -> Exit:
     report(options, rows, Table().format([HEADER, *([row[c] for c in COLUMNS] for row in rows)]))
 
     if differing := [row["member"] for row in rows if row["agrees"] is False]:
-        hint = 'See "Divergence and corruption" in the manual before you rebuild a member.'
+        hint = 'See divergence.md in the manual before you rebuild a member.'
         if skipped:
             hint = 'See "storectl status".'
         elif 2 * sum(bool(row["agrees"]) for row in rows) > len(rows):
