@@ -73,6 +73,7 @@ RUNBOOKS = {
     "quorum-loss.md": ("no_leader", "no_quorum", "standby_not_promoted"),
     "renew-certificates.md": ("certificate_expired", "certificate_expiring"),
     "replace-member.md": ("extension_missing", "member_unreachable"),
+    "restore.md": ("directory_of_other_cluster",),
 }
 
 
@@ -526,7 +527,10 @@ class Diagnosis:
         if not bundle.accepts(self.cluster_id):
             command = self.commands.here("member", "sync", "--from", name, "--new-cluster")
             message = f"{bundle.directory} is for cluster {recorded}, not {self.cluster_id}"
-            advice = f"Do this only if cluster {recorded} is gone; otherwise start its members."
+            advice = (
+                f"Do this only if cluster {recorded} is gone, and you will not restore a snapshot"
+                " of it. Otherwise start its members, or restore the snapshot."
+            )
             yield Finding(name, "directory_of_other_cluster", message, command, advice=advice)
         elif faults := self.faults_of(self.survey.listed):
             yield Finding(name, "directory_outdated", f"{bundle.directory} {faults}", command)
