@@ -73,7 +73,10 @@ nav:
       - Guarantees: guarantees.md
       - glossary.md
   - Developing:
-      - sql-api.md
+      - writing.md
+      - reading.md
+      - watching.md
+      - manifests.md
       - controllers.md
       - languages.md
       - etcd.md

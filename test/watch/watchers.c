@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * watchers.c
- *	  Watching by store.watch(), as doc/sql-api.md tells clients to.
+ *	  Watching by store.watch(), as doc/watching.md tells clients to.
  *
  * The loop that loses nothing: ask for what comes after "last"; keep the answer
  * only if all of it arrived; go on from its bookmark.  Whatever goes wrong, ask

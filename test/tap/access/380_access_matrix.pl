@@ -170,7 +170,7 @@ SQL
 
 # No catalog lists the forms of channels, so they come from the manual.
 my ($notifications) =
-  slurp_file("$ENV{TESTDIR}/doc/sql-api.md") =~ /^### Notifications$(.*?)^#/ms;
+  slurp_file("$ENV{TESTDIR}/doc/watching.md") =~ /^## Notifications$(.*?)^#/ms;
 my @channels = map { 'LISTEN ' . tr/"//dr }
   uniq $notifications =~ m{`(store|"store.+?"|store\.channel\([^)]+\)|/\w+|\[\w+\])`}g;
 my @entry_points = ((map { $_->[0] . $_->[1] } @catalog), @$commands, @channels);
