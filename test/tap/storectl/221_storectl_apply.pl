@@ -86,6 +86,8 @@ TEXT
 is( succeeds([ @apply, '--dry-run', \$manifests ], 'dry run'),
 	$created =~ s/\n/ (dry run)\n/gr, 'a dry run reports each object');
 is(sql('SELECT count(*) FROM store.resources'), 0, 'a dry run writes nothing');
+fails([ @apply, '--dry-run', \$manifests ], 0, qr/Mouse are not validated/,
+	'and says what it skips');
 is(succeeds([ @apply, \$manifests ], 'apply'), $created, 'definitions are applied first');
 is(succeeds([ @apply, \$manifests ], 'repeat'),
 	$created =~ s/created/unchanged/gr, 'a repeated apply changes nothing');

@@ -147,6 +147,9 @@ class Applier:
             raise CommandError(f"other field managers own {', '.join(conflicts)}")
         exists = self.stored(manifest) is not None
         verb = "created" if not exists else "configured" if changes else "unchanged"
+        if type_of(manifest) == DEFINITION and verb != "unchanged":
+            name = declared_type(manifest)[1]
+            warn(f"objects of kind {name} are not validated by this definition until it is applied")
         return Outcome(kind, verb, manifest, changes)
 
     def apply(self, value: Any) -> Outcome | None:
