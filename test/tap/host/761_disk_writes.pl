@@ -16,6 +16,7 @@ checkpoint_completion_target = 0
 max_wal_size = 1GB
 bgwriter_lru_maxpages = 0
 autovacuum = off
+store.check_interval = 0    # the check would read the pages again
 wal_writer_delay = 1ms
 CONF
 my $REDO = 'SELECT redo_lsn FROM pg_control_checkpoint()';
