@@ -76,7 +76,7 @@ my $cluster = StoreCluster->new(nodes => 2);
 my ($member) = $cluster->nodes;
 succeeds([ 'certs', '-d', "$top/pair", 'a=127.0.0.1:' . $member->port . ':1' ], 'certs');
 refuses(sub { files(glob($member->data_dir . '/*.conf')) },
-	[ 'init', "$top/pair/a", '--yes', '-D', $member->data_dir ],
+	[ 'init', "$top/pair/a", '--yes', '--timeout=0', '-D', $member->data_dir ],
 	1, qr/belongs to member "node1".*DROP EXTENSION/s, 'a member of a larger cluster');
 
 done_testing();
