@@ -189,11 +189,14 @@ class Recording(unittest.TestCase):
         ):
             storectl("record", f"--secrets={secrets}")
             until(lambda expected=expected: stored() == expected)
-        self.assertNotIn("modified", storectl("history", "-n", self.name).stdout)
+        # Rewriting the copies leaves gaps, and so the status 4.
+        timeline = storectl("history", "-n", self.name, status=None).stdout
+        self.assertIn(self.name, timeline)
+        self.assertNotIn("modified", timeline)
         for words in ["--all", "--full"], ["configmap/sh.helm.release.v1.plain.v1", "--full"]:
-            self.assertNotRegex(
-                storectl("history", "-n", self.name, *words).stdout, f"{PASSWORD}|H4sI"
-            )
+            done = storectl("history", "-n", self.name, *words, status=None)
+            self.assertIn(done.returncode, (0, 4))
+            self.assertNotRegex(done.stdout, f"{PASSWORD}|H4sI")
 
     def empty_chart(self):
         (self.home / "chart").mkdir()
