@@ -21,7 +21,7 @@ from storectl.cluster.member_state import Phase, settled_state_of, state_of
 from storectl.cluster.survey import Survey
 from storectl.cluster_id import succeeds
 from storectl.database import Login, Session, describe
-from storectl.errors import CommandError, Exit
+from storectl.errors import CommandError
 from storectl.output import progress, warn
 
 ROLES = {
