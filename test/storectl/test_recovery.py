@@ -371,7 +371,11 @@ class Choice(unittest.TestCase):
             self.assertFalse(plan.has_writes_of(source, other), (source.data, other.data))
 
     def test_history_with_a_gap_is_not_chosen(self):
-        self.assertEqual(make(node("a", [1, None, 3]), node("b", [1, 2, 3])).source.name, "b")
+        nodes = node("a", [1, None, 3], chain=7), node("b", [1, 2, 3], chain=7)
+        self.assertEqual(make(*nodes).source.name, "b")
+
+    def test_equal_writes_with_different_data_need_a_choice(self):
+        self.refuses("forked", node("a", [1, 2], chain=7), node("b", [1, 2], chain=8))
 
     def test_unreadable_member_may_have_more(self):
         self.refuses("incomplete", node("a", [1, 2]), node("b", [1], errors=["bad page"]))
