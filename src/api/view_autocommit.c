@@ -287,16 +287,15 @@ end_repetition(QueryDesc *attempt)
 static void
 report(QueryDesc *query, const QueryDesc *attempt, const KeptRows *kept)
 {
-	set_rows_processed(query->estate, attempt->estate->es_processed);
-	if (query->operation == CMD_SELECT || query->plannedstmt->hasReturning)
-		deliver(kept, attempt, kept->client);
-
-	/* A timeout that arrives before the Sync would report a failure, but cannot undo the writes. */
+	/* From here on, a timeout would report a failure, but could not undo the writes. */
 	if (pending_writes_are_committed())
 	{
 		disable_timeout(STATEMENT_TIMEOUT, false);
 		QueryCancelPending = false;
 	}
+	set_rows_processed(query->estate, attempt->estate->es_processed);
+	if (query->operation == CMD_SELECT || query->plannedstmt->hasReturning)
+		deliver(kept, attempt, kept->client);
 }
 
 /* Try without a barrier.  If this returns false, the member is as current as after one. */

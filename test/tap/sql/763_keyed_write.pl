@@ -150,15 +150,25 @@ run('SET statement_timeout = 100');
 is(run(update("slowly($N)", key('d'))), '57014', 'a cancel ends the statement');
 run('RESET statement_timeout');
 
-# RETURNING is evaluated again after the commit.
+# RETURNING is evaluated again after the commit, and then outlasts the timeout.
 $follower->safe_psql('postgres', <<'SQL');
-CREATE FUNCTION cancel_after(revision bigint) RETURNS boolean STABLE LANGUAGE sql
-	RETURN revision > current_setting('test.revision')::bigint
-		AND pg_cancel_backend(pg_backend_pid());
+CREATE FUNCTION outlast(revision bigint) RETURNS boolean STABLE LANGUAGE sql
+	RETURN revision > current_setting('test.revision')::bigint AND pg_sleep_until(
+		statement_timestamp() + current_setting('statement_timeout')::interval * 1.1) IS NOT NULL;
 SQL
-run("SELECT set_config('test.revision', store.barrier()::text, false)");
-is(run(update("$N + 1", key('d')) . ', cancel_after(resource_version)'),
-	'UPDATE 1 4=t', 'a cancel that arrives after the last row does not hide the commit');
+my $late;
+for my $timeout ('1s', '10s', '60s')
+{
+	my $before = run("SELECT set_config('test.revision', store.barrier()::text, false)");
+
+	run("SET statement_timeout = '$timeout'");
+	$late = run(update("$N + 1", key('d')) . ', outlast(resource_version)');
+	run('RESET statement_timeout');
+
+	# On a busy machine, the timeout can come before the commit.
+	last if $late ne 'RS500' && run('SELECT store.barrier()') ne $before;
+}
+like($late, qr/^UPDATE[ ]1[ ]\d+=t$/x, 'a timeout after the commit does not hide it');
 
 $follower->safe_psql('postgres', 'SELECT pg_stat_statements_reset()');
 run(update("$N + 1", key($_))) for qw(d d missing);
