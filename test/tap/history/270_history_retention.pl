@@ -271,6 +271,7 @@ sql(q{SELECT store.delete('Bulk', 'b', 'shop')});
 leak();
 like(sql($LEAKS), qr/^events_\d .*key_events_\d pg_statistic raft_log.*retained_key_events/,
 	'old values are in many tables');
+sql('GRANT EXECUTE ON FUNCTION store.purge TO writer');
 raises(q{SET ROLE writer; SELECT store.purge('Secret')}, '42501');
 raises("SELECT store.purge($_)", '22023') for q{''}, q{'Secret', ''};
 $other->stop('immediate');

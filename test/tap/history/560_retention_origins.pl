@@ -165,6 +165,15 @@ sql($node, q{SELECT store.retain('Map', NULL), store.compact(store.barrier())});
 gone("objects_at('$early', origin => '/green')", 'a purge ends the history of all kinds');
 await($node, 'the purge', 'SELECT count(*) = 0 FROM store.retained_key_events');
 
+write_versions($_, 'Rare', 1) for '/green', '/blue';
+my $both = sql($node, 'SELECT now()');
+sql($node, q{SELECT del('/green/rares/a/o'), del('/blue/rares/a/o')});
+compacted();
+sql($node, q{SELECT store.purge('Rare', origin => '/blue')});
+gone("objects_at('$both', 'Rare', '/blue')", 'the purge of a kind ends its history in one origin');
+is(sql($node, "SELECT count(*) FROM store.objects_at('$both', 'Rare', '/green')"),
+	1, 'and keeps that of another');
+
 # Mirrors
 sub checkpoint
 {
