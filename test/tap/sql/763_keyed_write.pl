@@ -152,9 +152,12 @@ run('RESET statement_timeout');
 
 # RETURNING is evaluated again after the commit, and then outlasts the timeout.
 $follower->safe_psql('postgres', <<'SQL');
-CREATE FUNCTION outlast(revision bigint) RETURNS boolean STABLE LANGUAGE sql
-	RETURN revision > current_setting('test.revision')::bigint AND pg_sleep_until(
-		statement_timestamp() + current_setting('statement_timeout')::interval * 1.1) IS NOT NULL;
+CREATE FUNCTION outlast(revision bigint) RETURNS boolean STABLE LANGUAGE plpgsql AS $$
+BEGIN
+	WHILE revision > current_setting('test.revision')::bigint AND clock_timestamp() <
+		statement_timestamp() + current_setting('statement_timeout')::interval * 1.1 LOOP END LOOP;
+	RETURN revision > current_setting('test.revision')::bigint;
+END $$;
 SQL
 my $late;
 for my $timeout ('1s', '10s', '60s')
