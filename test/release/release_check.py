@@ -18,7 +18,7 @@ import processes
 import running
 from inputs import Checkout
 from results import SAVED, Results
-from running import PASSED, Job, Part, output_of
+from running import NOT_RUN, PASSED, Job, Part, output_of
 from suites import UNRELATED, suites
 
 # Suites count upwards from their seed, in 32-bit integers.
@@ -87,6 +87,11 @@ def work(name: str, job: Job, results: Results) -> None:
     print(f"{time.strftime('%H:%M')} {name} with SEED={job.seed}: {log}")
     try:
         attempt = running.run(job, log, link)
+        if attempt.verdict == NOT_RUN:
+            # Without a result, the next run tries again.
+            reason = log.read_text(errors="replace").strip().rpartition("\n")[2]
+            print(f"      {NOT_RUN} ({reason})")
+            return
         results.record(name, attempt)
     except (OSError, subprocess.CalledProcessError) as error:
         sys.exit(f"release-check: {error}")

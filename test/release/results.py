@@ -13,7 +13,7 @@ import os
 from dataclasses import asdict, replace
 from pathlib import Path
 
-from running import PASSED, Attempt
+from running import NOT_RUN, PASSED, Attempt
 
 SAVED = Path("test/release/saved")
 HEADER = ["Suite", "Result", "Passed", "Failed", "To run", "Minutes", "Retries"]
@@ -112,7 +112,7 @@ class Results:
         if failures := [verdict for verdict in verdicts if verdict not in (PASSED, None)]:
             return str(failures[0])
         if not any(verdicts):
-            return "not run"
+            return NOT_RUN
         return PASSED if all(verdicts) else "incomplete"
 
     def retries(self, part: str) -> int:

@@ -17,6 +17,8 @@ from counting import Counts, count_totals
 from inputs import Inputs
 
 PASSED = "passed"
+NOT_RUN = "not run"
+CANNOT_RUN = 77  # the exit status of cannot_run in scripts/prerequisites.sh
 WHOLE = "whole"  # the name of a part's only check
 GRACE_SECONDS = 15
 SCRATCH_PREFIX = "release-"
@@ -83,6 +85,8 @@ def output_of(*command: str | Path) -> str:
 def judge(job: Job, status: int | None, counts: Counts) -> str:
     if status is None:
         return "TIMED OUT"
+    if status == CANNOT_RUN and not counts.failed:
+        return NOT_RUN
     if status != 0 or counts.failed:
         return "FAILED"
     if counts.skipped:
@@ -159,7 +163,7 @@ def remove_scratch(link: Path) -> None:
 
 
 def run(job: Job, log: Path, link: Path) -> Attempt:
-    """Unless the part passes, link leads to its files until it runs again."""
+    """If the part fails, link leads to its files until it runs again."""
     started, clock = datetime.now(timezone.utc), time.monotonic()
     remove_scratch(link)
     try:
@@ -173,6 +177,8 @@ def run(job: Job, log: Path, link: Path) -> Attempt:
     if verdict == PASSED:
         remove_scratch(link)
         passed = set(job.keys)
+    elif verdict == NOT_RUN:
+        remove_scratch(link)
     elif job.part.passed_checks and status is not None:
         # Not after the time limit: a test that we have killed seems to have caught its mutant.
         passed = set(job.part.passed_checks(output))

@@ -194,6 +194,16 @@ for my $suite (sort keys %VERDICTS)
 }
 like($output, qr/^exit 1/m, 'any of these fails the run');
 
+# A part that lacks a prerequisite has no result.
+my $needs = '. scripts/lib.sh; . scripts/prerequisites.sh; test -e ~/tool || cannot_run no tool';
+define(qq{a=[good("a", "$needs")]}, 'b=[Part("echo not ok; exit 77", count_tap)]');
+like(check('a'), qr/not run \(Cannot run: no tool\).*^\|a\|not run\|0\|0\|1\|.*^exit 1/ms,
+	'a part without its prerequisite is not run, and fails the run');
+shell('touch ~/tool');
+$output = check();
+like($output, qr/^\|a\|passed\|1\|0\|0\|\S+\|0\|$/m, 'the next run tries it again');
+like($output, qr/^\|b\|FAILED\|/m, 'a missing prerequisite does not hide a failed test');
+
 # Failures stay until they are retried, and then stay visible.
 define('a=[good("a1", "test -e ~/fixed || exit"), good("a2")]');
 like(check(), qr{^\|a\|FAILED\|1\|1\|.*^Did not pass: a\.1 .*^exit 1}ms, 'one part fails a suite');
