@@ -40,5 +40,14 @@ def count_prove(log: str) -> Counts:
     return Counts(passed, failed, skipped + len(matches(SKIPPED_FILE, log)))
 
 
+def count_unittest(log: str) -> Counts:
+    """Read the summaries of Python's unittest, which a TAP file prints as comments."""
+    tests = sum(map(int, matches(r"^(?:# )?Ran (\d+) tests? in ", log)))
+    details = " ".join(matches(r"^(?:# )?(?:OK|FAILED) \((.*)\)$", log))
+    failed = sum(map(int, matches(r"(?:failures|errors|successes)=(\d+)", details)))
+    skipped = sum(map(int, matches(r"skipped=(\d+)", details)))
+    return Counts(max(tests - failed - skipped, 0), failed, skipped)
+
+
 def caught_mutants(log: str) -> list[str]:
     return matches(r"^(\w+) +\S+ +caught ", log)

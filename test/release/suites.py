@@ -5,7 +5,7 @@ from collections.abc import Callable
 from pathlib import Path
 from zlib import crc32
 
-from counting import Counts, caught_mutants, count_prove, count_tap, count_totals
+from counting import Counts, caught_mutants, count_prove, count_tap, count_totals, count_unittest
 from inputs import Checkout, Inputs
 from running import WHOLE, Part, output_of
 
@@ -22,16 +22,11 @@ RAFT_TESTS = {"raft-sim": "test/raft/sim*", "raft-traces": "test/raft/trace*"}
 UNRELATED = (
     ".*",
     "bench/*",
-    "test/dear_calls/*",
     "test/etcd/etcd_test.c",
-    "test/etcd/patroni.pl",
     "test/fuzz/*",
-    "test/kubernetes/*.pl",
     "test/lib/*.pm",
-    "test/mirror/real_etcd.pl",
     "test/mutants/*",
     "test/raft/*",
-    "test/timeline/*",
     "test/unit/*",
 )
 
@@ -41,10 +36,16 @@ def share_of(test: str, n_shares: int) -> int:
     return crc32(Path(test).name.encode()) % n_shares
 
 
-def simulator(checkout: Checkout, seeds: int) -> Part:
-    command = f"make -s -f test/raft/sim.mk raft-sim SEEDS={seeds} JOBS=$(nproc)"
+def simulator(checkout: Checkout, target: str, seeds: int) -> Part:
+    command = f"make -s -f test/raft/sim.mk {target} SEEDS={seeds} JOBS=$(nproc)"
     inputs = Inputs(checkout.test("src/raft/*", RAFT_TESTS["raft-sim"], "test/lib/seed"))
     return Part(command, checks={WHOLE: inputs}, min_tests=seeds)
+
+
+def raft_coverage(checkout: Checkout) -> Part:
+    judge = ("test/raft/coverage.pl", "test/raft/unreached.txt")
+    inputs = Inputs(checkout.test("src/raft/*", *RAFT_TESTS.values(), *judge))
+    return Part("make -s -f test/raft/sim.mk raft-coverage", count_tap, {WHOLE: inputs})
 
 
 def servers(checkout: Checkout) -> dict[str, list[Part]]:
@@ -93,8 +94,11 @@ def suites(checkout: Checkout) -> dict[str, list[Part]]:
     def part(command: str, count: Callable[[str], Counts], *tests: str, min_tests: int = 1) -> Part:
         return Part(command, count, {WHOLE: checkout.server_test(*tests)}, min_tests=min_tests)
 
-    def installed(target: str, *tests: str) -> Part:
-        return part(f"scripts/private-make {target} PROVE_FLAGS=--verbose", count_prove, *tests)
+    def installed(
+        target: str, *tests: str, count: Callable[[str], Counts] = count_prove, min_tests: int = 1
+    ) -> Part:
+        command = f"scripts/private-make {target} PROVE_FLAGS=--verbose"
+        return part(command, count, *tests, min_tests=min_tests)
 
     script = "scripts/operator-torture"
     operator_torture = part(f"SEEDS=25 {script}", count_totals, script, min_tests=25)
@@ -103,8 +107,16 @@ def suites(checkout: Checkout) -> dict[str, list[Part]]:
     compare = "test/kubernetes/compare.pl"
     torture = "test/tap/093_torture.pl"
     tenants = checkout.files("bench/*") - checkout.files("bench/results/*", "*.md")
+    browser = "test/timeline/browser.py"
+    mirror = "test/mirror/real_etcd.pl"
+    languages = ("test/tap/15[12]_*.pl", "test/tap/103_docs.pl")
+    watches = ("test/tap/041_*.pl", "test/tap/*/510_*.pl")
+    newest = "KEEP=1 make -s check-storectl-newest"
     return {
         "packages": [part("scripts/package", count_tap, "scripts/package")],
+        "container": [part("scripts/container", count_tap, "scripts/container", min_tests=6)],
+        "storectl-newest": [part(newest, count_totals, "test/tap/*/661_*.pl", min_tests=20)],
+        "languages": [installed("languages", *languages, min_tests=90)],
         "upgrades": [part("KEEP=1 make -s upgrades", count_totals, "test/tap/*/16[023]_*.pl")],
         "major-upgrade": [part("scripts/major-upgrade", count_tap, "scripts/major-upgrade")],
         "etcd-compare": [installed("etcd-compare REQUESTS=100000", "test/etcd/compare*")],
@@ -114,16 +126,37 @@ def suites(checkout: Checkout) -> dict[str, list[Part]]:
             installed("quantity-compare", "test/quantity/*"),
         ],
         "kubernetes-manual": [installed("kubernetes", "test/tap/103_docs.pl")],
+        "kubernetes-cluster": [
+            installed("kubernetes-cluster", "test/kubernetes/cluster.pl", min_tests=22)
+        ],
+        "kubernetes-undelete": [
+            installed("kubernetes-undelete", "test/kubernetes/undelete.pl", min_tests=65)
+        ],
+        "timeline-browser": [
+            installed("timeline-browser", browser, count=count_unittest, min_tests=7)
+        ],
+        "timeline-night": [installed("timeline-night", "test/timeline/night.pl", min_tests=16)],
+        "mirror-faults": [installed("mirror-faults", mirror, count=count_unittest)],
+        "patroni": [installed("patroni", "test/etcd/patroni.pl", min_tests=7)],
         "etcd-robustness": [installed("etcd-robustness MINUTES=5", "test/etcd/robustness*")],
         "drill": [part("scripts/drill", count_prove, "scripts/drill", "test/drill/*")],
         "tenant-drill": [part("make -s tenant-drill", count_prove, *tenants)],
+        "dear-calls": [installed("dear-calls MINUTES=5", "test/dear_calls/*", min_tests=21)],
+        "watch-check": [installed("watch-check MINUTES=5", *watches, min_tests=10)],
+        "soak": [installed("soak MINUTES=5", "test/tap/033_soak.pl", min_tests=10)],
         "torture": [
             installed("torture MINUTES=10", torture),
             installed("torture MINUTES=10 LINK_MS=1 FLUSH_MS=2", torture),
         ],
         "operator-torture": 4 * [operator_torture],
         "storage-torture": 4 * [storage_torture],
-        "simulator": 4 * [simulator(checkout, 25_000)],
+        "simulator": 4 * [simulator(checkout, "raft-sim", 25_000)],
+        "simulator-variants": [
+            simulator(checkout, "raft-sim-tiny", 1000),
+            simulator(checkout, "raft-sim-sanitized", 200),
+            simulator(checkout, "raft-soak SOAK_SECONDS=60", 100),
+            raft_coverage(checkout),
+        ],
         **servers(checkout),
         "mutants": mutants(checkout),
     }

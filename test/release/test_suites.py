@@ -12,6 +12,7 @@ from running import WHOLE, output_of
 
 CHECKOUT = read_checkout()
 MUTANTS = json.loads(output_of("test/mutants/mutate.pl", "json"))
+SIMULATORS = ("simulator", "simulator-variants")
 cached_output_of = cache(output_of)
 
 
@@ -78,8 +79,8 @@ class Suites(unittest.TestCase):
         self.assertFalse({"simulator", "torture"} & repeated.keys())
 
     def test_server_fix(self) -> None:
-        for directory, kept in (("src/storage/", "simulator"), ("src/raft/", None)):
-            expected = {suite: names for suite, names in by_suite(BEFORE).items() if suite != kept}
+        for directory, kept in (("src/storage/", SIMULATORS), ("src/raft/", ())):
+            expected = {name: done for name, done in by_suite(BEFORE).items() if name not in kept}
             expected["mutants"] = mutants_in(directory)
             self.assertEqual(repeated_after(f"{directory}*"), expected)
 
@@ -90,6 +91,8 @@ class Suites(unittest.TestCase):
             ("test/tap/data/access_matrix.txt", {tap("380")}),
         ):
             expected = {suite: tests for suite in by_suite(BEFORE) if "postgresql" in suite}
+            if tap("661") in tests:
+                expected["storectl-newest"] = {WHOLE}
             expected["mutants"] = set().union(*map(mutants_of, tests))
             self.assertEqual(repeated_after(file), expected)
 
@@ -107,6 +110,27 @@ class Suites(unittest.TestCase):
             self.assertIn(suite, repeated, file)
             self.assertLessEqual(mutants_of(test), repeated["mutants"], file)
             self.assertNotIn("etcd-compare", repeated, file)
+
+    def test_changed_long_run(self) -> None:
+        for file, suite in (
+            ("test/dear_calls/Calls.pm", "dear-calls"),
+            ("test/etcd/patroni.pl", "patroni"),
+            ("test/kubernetes/cluster.pl", "kubernetes-cluster"),
+            ("test/tap/lib/Shop.pm", "kubernetes-undelete"),
+            ("test/mirror/faults.py", "mirror-faults"),
+            ("test/timeline/chromium.py", "timeline-browser"),
+            ("contrib/storectl/storectl/history/*", "timeline-browser"),
+            ("test/timeline/Night.pm", "timeline-night"),
+            ("test/languages/calls.go", "languages"),
+            ("examples/operator/sites.js", "languages"),
+            ("contrib/container/Containerfile", "container"),
+            ("contrib/storectl/pyproject.toml", "storectl-newest"),
+            ("test/watch/*.c", "watch-check"),
+            ("test/raft/unreached.txt", "simulator-variants"),
+        ):
+            repeated = repeated_after(file)
+            self.assertIn(suite, repeated, file)
+            self.assertNotIn("simulator", repeated, file)
 
     def test_changed_mutant(self) -> None:
         file, old, _ = MUTANTS[0]["edits"][0]

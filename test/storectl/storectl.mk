@@ -2,4 +2,4 @@
 .PHONY: check-storectl-newest
 check-storectl-newest:
 	bash -c '. scripts/lib.sh && . scripts/wheels.sh && update_storectl_constraints'
-	scripts/test test/tap/storectl/661_storectl_package.pl
+	PARTS='^Clusters' PROVE_TESTS=test/tap/storectl/661_storectl_package.pl scripts/check

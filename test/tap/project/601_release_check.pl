@@ -46,7 +46,7 @@ sub define
 	my (@suites) = @_;
 
 	shell('printf %s "$1" >test/release/suites.py; echo >>source.c; : >~/ran', <<"PYTHON");
-from counting import caught_mutants, count_prove, count_tap
+from counting import caught_mutants, count_prove, count_tap, count_unittest
 from inputs import Inputs
 from running import Part
 UNRELATED = ("*.md", "test/release/*")
@@ -179,6 +179,11 @@ my %VERDICTS = (
 	prove_nothing => [ '"prove skips_all.pl", count_prove', 'SKIPPED TESTS|0|0|1' ],
 	prove_skips =>
 	  [ '"prove -v skips_all.pl skips_one.pl", count_prove', 'SKIPPED TESTS|1|0|2' ],
+	python_passes => [ q{"echo '# Ran 2 tests in 1s'", count_unittest}, 'passed|2|0|0' ],
+	python_empty => [ q{"echo Ran 0 tests in 0s; echo OK", count_unittest}, 'TOO FEW TESTS|0|0|0' ],
+	python_skips => [
+		q{"echo Ran 2 tests in 1s; echo 'OK (skipped=1)'", count_unittest}, 'SKIPPED TESTS|1|0|1'
+	],
 	hangs => [
 		q{"trap 'exit 0' TERM; echo 2 passed, 0 failed; tail -f /dev/null", limit_minutes=0.01},
 		'TIMED OUT|'
