@@ -149,6 +149,12 @@ StoreCluster::poll('Patroni to write through another member', sub { $renewed->()
 is((members())[0], $primary, 'the primary stays while the leader of the store is killed');
 $cluster->restart_killed($leader);
 
+# Replication is asynchronous, and Patroni calls a standby "running" before it streams.
+StoreCluster::poll('the standby to catch up',
+	sub { sql($standby, 'SELECT count(*) FROM t') eq '2' });
+
+# After SIGTERM, Patroni would release its key.  Now the store must expire the lease.
+$patroni{$primary}{run}->signal('KILL');
 stop($primary);
 wait_for_members('the other one is promoted when the primary is killed',
 	sub { $_[0] eq $standby }, 0);
