@@ -18,6 +18,7 @@ languages:
 		go build -o '$(LIBRARIES)/calls' '$(CURDIR)/test/languages/calls.go'
 	npm install --loglevel=error --prefix '$(LIBRARIES)' pg@8
 	mvn -q dependency:copy -Dartifact=org.postgresql:postgresql:42.7.4 \
+		-Dmaven.repo.local='$(LIBRARIES)/maven' \
 		-DoutputDirectory='$(LIBRARIES)' -Dmdep.stripVersion=true
 	cd '$(LIBRARIES)' && apt-get -q download libnss-wrapper && dpkg -x libnss-wrapper_*.deb .
 	LIBRARIES='$(LIBRARIES)' LANGUAGES='$(LANGUAGES)' $(MAKE) tap PROVE_FLAGS=--verbose \

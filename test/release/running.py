@@ -26,7 +26,7 @@ SCRATCH_PREFIX = "release-"
 # Suites inherit only what they need to find and download tools.  Other variables, such as
 # PROVE_TESTS, BASELINE or MAKEFLAGS, could make them test less.
 INHERITED = re.compile(
-    r"PATH|HOME|USER|LOGNAME|STORE_CACHE|KUBERNETES_URL|MIRROR|GOPROXY|GOSUMDB"
+    r"PATH|HOME|USER|LOGNAME|STORE_CACHE|KUBERNETES_URL|MIRROR|GOPROXY|GOSUMDB|NODE_EXTRA_CA_CERTS"
     r"|(PIP|CONDA|MAMBA|SSL_CERT)_\w+|\w+_CA_BUNDLE|(?i:(https?|no)_proxy)"
 )
 
