@@ -31,6 +31,7 @@ INDIRECT = {
     r"operator_preload": ("test/operator/preload.c",),
     r"volatile_disk": ("test/storage/volatile_disk.c",),
     r"etcd/concurrency": ("test/etcd/concurrency/*",),
+    r"\bCHART\b": ("test/kubernetes/chart/*",),
     r"test/languages": ("test/languages/*",),
     r"test/release": ("test/release/*.py",),
     r"upgrade/releases": ("test/upgrade/releases",),
