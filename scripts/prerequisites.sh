@@ -48,12 +48,19 @@ provide_for_target()
 	esac
 }
 
-# In the workshop: unpack what the make target $1 needs and must not be installed.
+# In the workshop: download what the make target $1 needs and is not installed system-wide.
 borrow_for_target()
 {
 	local root=$WORKSHOP/patroni
 
-	[ "$1" = patroni ] || return 0
-	borrow_packages "$root" patroni || cannot_run "could not download patroni"
-	export PATH=$root/usr/bin:$PATH PYTHONPATH=$root/usr/lib/python3/dist-packages
+	case $1 in
+		languages)
+			make -s PG_CONFIG="$PG_CONFIG" language-drivers ||
+				cannot_run "could not download the database drivers"
+			;;
+		patroni)
+			borrow_packages "$root" patroni || cannot_run "could not download patroni"
+			export PATH=$root/usr/bin:$PATH PYTHONPATH=$root/usr/lib/python3/dist-packages
+			;;
+	esac
 }
