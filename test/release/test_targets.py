@@ -18,7 +18,7 @@ NOT_TESTS = {
     *("uninstall", "uninstall-etcd", "uninstall-tools"),
     *("clean", "fuzz-clean", "unit-clean"),
     *("help", "list-tap", "list-tap-quick", "list-tap-slow", "list-tests"),
-    *("raft-traces-rewrite", "timeline-screenshot"),
+    *("raft-traces-rewrite", "serve-site", "timeline-screenshot"),
     "release-check",
 }
 
