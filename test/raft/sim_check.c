@@ -329,6 +329,9 @@ check_core(const struct node *node, const struct raft_update *update)
 	if (raft_durable_index(&node->raft) > node->synced)
 		fail(SIM_CONTRACT, "node %u takes %llu for durable, %llu is", slot,
 			 LLU(raft_durable_index(&node->raft)), LLU(node->synced));
+	if (raft_is_quiet(&node->raft) &&
+		(update->state != RAFT_LEADER || update->commit_index != node->log.last))
+		fail(SIM_CONTRACT, "node %u is quiet, but does not lead a committed log", slot);
 	if (update->promotable != 0)
 	{
 		const struct raft_config *config = &raft_config(&node->raft)->config;
