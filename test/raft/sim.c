@@ -376,8 +376,9 @@ run_parallel(uint64_t first, uint64_t count, uint32_t jobs, bool keep_going,
 
 	for (n = 0; n < jobs; n++)
 	{
-		all[n].process = fork();
-		if (all[n].process == 0)
+		pid_t		process = fork();
+
+		if (process == 0)
 		{
 			enum sim_class class = count > n ?
 				run_many(first + n, count - n, jobs, keep_going, &all[n].seed) : SIM_PASSED;
@@ -385,6 +386,7 @@ run_parallel(uint64_t first, uint64_t count, uint32_t jobs, bool keep_going,
 			all[n].stats = sim.stats;
 			exit((int) class);
 		}
+		all[n].process = process;
 	}
 	for (n = 0; n < jobs; n++)
 	{
