@@ -283,7 +283,8 @@ raft_announce(struct raft *node, struct raft_update *update)
 		 slot = peer_from(node, slot + 1))
 	{
 		if (node->peers[slot].mode == RAFT_REPLICATE &&
-			node->peers[slot].announced_sent < raft_announcement(node, slot))
+			node->peers[slot].announced_sent < raft_announcement(node, slot) &&
+			!begin_copy_if_needed(node, update, slot))
 			send_append(node, update, slot, 0);
 	}
 }
