@@ -351,13 +351,15 @@ step_packet(struct node *node, const struct packet *packet)
 
 	if (packet->kind == PACKET_FORWARD)
 	{
+		raft_id		from = packet->from + 1;	/* a step can move the packets */
+
 		event.type = RAFT_PROPOSED;
 		event.u.proposed.count = packet->count;
 		event.u.proposed.term = packet->message.term;
 		node_step(node, &event, packet, packet->value);
 		if (random_chance(sim.options.awaited))
 		{
-			event = (struct raft_event) {.type = RAFT_AWAITED, .u.peer.peer = packet->from + 1};
+			event = (struct raft_event) {.type = RAFT_AWAITED, .u.peer.peer = from};
 			node_step(node, &event, NULL, 0);
 		}
 		return;
