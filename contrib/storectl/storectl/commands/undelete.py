@@ -4,7 +4,7 @@
   storectl undelete namespace/shop --at 10m --kind configmap,secret -o yaml
   storectl undelete secret/db -n shop
 
-With --kubeconfig, the API server creates the objects anew.  Without it, the stored
+With --kubeconfig, the API server recreates the objects.  Without it, the stored
 bytes are written back: use that for SQL resources and encrypted values.
 Live objects are never overwritten, and an interrupted run can be repeated.
 """
