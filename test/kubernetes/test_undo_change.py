@@ -396,6 +396,16 @@ class Resources(unittest.TestCase):
         ):
             self.assertEqual(cli.main(), 1)
         self.assertRegex(self.sql(contents), r'(?s)rum\|.*"net": 11')
+        touch = (
+            "UPDATE store.writable_resources"
+            """ SET object = object || '{"spec": {"net": 2}}' WHERE name = 'rum'"""
+        )
+        with (
+            patch.object(sys, "argv", ["storectl", "undo", change, dsn, "--conflicts=overwrite"]),
+            patch("storectl.commands.undo.confirm", lambda *_: self.sql(touch)),
+        ):
+            self.assertEqual(cli.main(), 1)
+        self.assertRegex(self.sql(contents), r'rum\|.*"net": 2')
         storectl("undo", change, dsn, "-y", "--conflicts=overwrite")
         self.assertEqual(self.sql(contents), before)
         self.assertIn(f"of change {change}", storectl("undo", f"{change}.1", dsn, status=1).output)

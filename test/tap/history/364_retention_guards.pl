@@ -75,6 +75,9 @@ is(sql($node, qq{SELECT count(deleted), count(prev_kv)
 
 sql($node, "SELECT store.compact($second)");
 is(versions('Kept', 'retained_events'), '3 4', 'store.compact() ends retention up to its revision');
+is( sql($node, "SELECT store_internal.has_purged($second),"
+		  . ' store_internal.has_purged(max(resource_version)) FROM store.retained_events'),
+	't|f', 'a revision that is still retained does not count as purged');
 
 # Among 200 random IDs, every bit but the lowest and the sign has both values.
 sql($node, q{SELECT etcd('Lease/LeaseGrant', array_agg(pb(1, 3600))) FROM generate_series(1, 200)});
