@@ -100,6 +100,24 @@ is_unknown_to(uint64 id)
 	return transport_status(this_node.transport, id)->sent_messages == 0;
 }
 
+/*
+ * The first announcement only opens the connection.  Repeat it as soon as that takes messages: it
+ * ends the pause between the leader's attempts to reach this node.
+ */
+static void
+greet(const Membership *membership)
+{
+	for (uint32 i = 0; i < membership->n_members; i++)
+	{
+		uint64		peer = membership->members[i].id;
+
+		if (peer != this_node.id && is_unknown_to(peer) &&
+			transport_status(this_node.transport, peer)->connected &&
+			transport_space(this_node.transport, peer) > 0)
+			announce(peer, discovery.address);
+	}
+}
+
 /* Tell whether the membership has another address for this node than it wants. */
 static bool
 has_moved(const char *address)
@@ -168,8 +186,12 @@ discovery_tend(const struct raft *node, const struct raft_update *update,
 		ereport(LOG,
 				(errmsg("member \"%s\" is reached at \"%s\" now", configuration_name(passed),
 						transport_status(this_node.transport, passed)->conninfo)));
-	if (now_ms - discovery.tended_ms < timeout_ms)
+	if (discovery.tended_ms != 0 && now_ms - discovery.tended_ms < timeout_ms)
+	{
+		if (!leader)
+			greet(membership);
 		return false;
+	}
 	discovery.tended_ms = now_ms;
 
 	*address = settings_advertise();

@@ -21,6 +21,9 @@
 
 #define POLL_MS				500
 
+/* Clients are refused until a starting member has found the leader. */
+#define STARTING_POLL_MS	20
+
 /* A second poll gets through if the session of the first one hangs. */
 #define MAX_PENDING_POLLS	2
 
@@ -197,9 +200,23 @@ on_timer(void)
 	member_poll();
 }
 
+static bool
+is_starting(void)
+{
+	return !member.is_serving && leaderless_since != 0;
+}
+
+static void
+poll_starting(void)
+{
+	if (is_starting() && n_pending_polls == 0)
+		member_poll();
+}
+
 void
 member_init(void)
 {
+	loop_while(is_starting, STARTING_POLL_MS, poll_starting);
 	loop_every(POLL_MS, on_timer);
 	member_poll();
 }

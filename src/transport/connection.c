@@ -133,6 +133,7 @@ struct Connection
 
 	bool		wanted;			/* asked for while we could not send */
 	int			n_failures;		/* since a message was last accepted */
+	int64		paused_at;		/* when the latest pause began */
 	int64		pause_until;	/* no attempt (DOWN), no message (UP) before */
 	int64		give_up_at;		/* CONNECTING, PREPARING: end of the attempt;
 								 * UP: when to miss an answer, if any is due */
@@ -176,7 +177,8 @@ connection_pause(Connection *connection)
 
 	connection->n_failures++;
 	connection->status.failures++;
-	connection->pause_until = monotonic_ms() +
+	connection->paused_at = monotonic_ms();
+	connection->pause_until = connection->paused_at +
 		Min(CONNECTION_MIN_PAUSE_MS << doublings, CONNECTION_MAX_PAUSE_MS);
 }
 
@@ -204,7 +206,7 @@ void
 connection_heard(Connection *connection)
 {
 	connection->pause_until = Min(connection->pause_until,
-								  monotonic_ms() + CONNECTION_MIN_PAUSE_MS);
+								  connection->paused_at + CONNECTION_MIN_PAUSE_MS);
 }
 
 void
@@ -387,7 +389,8 @@ connection_open(Connection *connection)
 		if (connection->status.last_error[0] == '\0')
 			strlcpy(connection->status.last_error, RESOLVER_BUSY, sizeof(ErrorText));
 		connection->wanted = true;
-		connection->pause_until = monotonic_ms() + CONNECTION_MIN_PAUSE_MS;
+		connection->paused_at = monotonic_ms();
+		connection->pause_until = connection->paused_at + CONNECTION_MIN_PAUSE_MS;
 	}
 
 	MemoryContextSwitchTo(caller);

@@ -36,8 +36,7 @@ extern void connection_move(Connection *connection, const char *conninfo);
 
 /*
  * Note that the member is up: it has said something on its own connection.
- * Shortens the pause to the shortest there is, or twice what the last attempt
- * held us up.
+ * Shortens the pause to the shortest there is.
  */
 extern void connection_heard(Connection *connection);
 
