@@ -40,6 +40,8 @@
 #include "nodes/makefuncs.h"
 #include "storage/access_cache.h"
 #include "storage/ipc.h"
+#include "storage/lmgr.h"
+#include "storage/table_writer.h"
 #include "transport/revocation_list.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"
@@ -342,6 +344,17 @@ correct_login(const RoleState *role)
 		set_password(role->name, record->verifier);
 }
 
+/*
+ * GRANT changes a table's row in pg_class without locking the table, so a concurrent TRUNCATE
+ * would fail.  This lock excludes a restore and the installation of a Raft snapshot, which take
+ * theirs on this table first, and admits readers and the apply worker.
+ */
+static void
+lock_for_granting(void)
+{
+	LockRelationOid(table_oid("resources"), RowExclusiveLock);
+}
+
 /* Return NULL, or the message of the error. */
 static char *
 try_correcting(const RoleState *role)
@@ -354,6 +367,8 @@ try_correcting(const RoleState *role)
 		for (int step = 0; step < (role->has_its_login ? 1 : 2); step++)
 		{
 			worker_begin("correcting a role");
+			if (step == 0)
+				lock_for_granting();
 			(void) set_config_option("lock_timeout", LOCK_TIMEOUT, PGC_SUSET, PGC_S_OVERRIDE,
 									 GUC_ACTION_LOCAL, true, 0, false);
 			(step == 0 ? correct_role : correct_login) (role);
@@ -383,6 +398,8 @@ make_pass(const AccessScope *scope, bool is_first)
 	MemoryContextSwitchTo(context);
 	if (release_installed() >= RELEASE_0_4 && may_run())
 	{
+		if (is_first)
+			lock_for_granting();
 		enforce_logins();
 		if (is_first)
 			run_query("SELECT store_internal.sync_groups()", 0, NULL);
