@@ -21,6 +21,7 @@
 #include "storage/auth_store.h"
 #include "storage/backup_file.h"
 #include "storage/cluster_data.h"
+#include "storage/restricted_grants.h"
 #include "storage/table_writer.h"
 #include "utils/builtins.h"
 #include "utils/snapmgr.h"
@@ -62,6 +63,26 @@ omits_passwords(Snapshot snapshot, int secrets)
 			return true;
 	}
 	return !(secrets & SECRETS_OF_ETCD_USERS) && access_count(snapshot, AUTH_USER_SECTION) > 0;
+}
+
+static void
+warn_of_omitted_grants(Snapshot snapshot, List *restrictions)
+{
+	List	   *roles = restrictions != NIL ? access_list_roles(snapshot) : NIL;
+	StringInfoData names;
+
+	initStringInfo(&names);
+	foreach_ptr(const RoleRecord, role, roles)
+	{
+		if (list_length(unrestricted_grants(role, restrictions)) < list_length(role->grants))
+			appendStringInfo(&names, "%s%s", names.len > 0 ? ", " : "",
+							 quote_identifier(role->name));
+	}
+	if (names.len > 0)
+		ereport(WARNING,
+				(errmsg("the snapshot omits grants that a restrictive policy limits"),
+				 errdetail("They belong to these roles: %s.", names.data),
+				 errhint("After a restore on other servers, create the policies and then repeat the grants.")));
 }
 
 /* Tell whether a client may read everything else that is in the file. */
@@ -137,8 +158,9 @@ begin_stream(FunctionCallInfo fcinfo, const EtcdClient *client, bool with_histor
 	if (error == NULL)
 	{
 		MemoryContext caller = MemoryContextSwitchTo(stream->multi_call_memory_ctx);
+		List	   *restrictions = restrictions_read();
 
-		stream->user_fctx = backup_writer_open(snapshot, with_history, secrets);
+		stream->user_fctx = backup_writer_open(snapshot, with_history, secrets, restrictions);
 		MemoryContextSwitchTo(caller);
 		RegisterExprContextCallback(castNode(ReturnSetInfo, fcinfo->resultinfo)->econtext,
 									end_stream, PointerGetDatum(stream->user_fctx));
@@ -148,6 +170,7 @@ begin_stream(FunctionCallInfo fcinfo, const EtcdClient *client, bool with_histor
 							client->name),
 					 errdetail("After a restore, they must be set again."),
 					 errhint("Save it as a role with the backup grant.")));
+		warn_of_omitted_grants(snapshot, restrictions);
 	}
 	UnregisterSnapshot(snapshot);
 	return error;

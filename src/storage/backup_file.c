@@ -26,6 +26,7 @@
 #include "storage/fd.h"
 #include "storage/integrity.h"
 #include "storage/key_identity.h"
+#include "storage/restricted_grants.h"
 #include "storage/retention_ledger.h"
 #include "storage/segment_ring.h"
 #include "storage/table_writer.h"
@@ -218,6 +219,7 @@ struct BackupWriter
 	BackupOrigin origin;
 	Summary		summary;
 	int			secrets;		/* BackupSecrets */
+	List	   *restrictions;
 	int			table;			/* being read; N_TABLES at the end */
 	int			n_sources[N_TABLES];
 	Source		sources[N_TABLES][HISTORY_SEGMENTS];
@@ -269,7 +271,7 @@ open_sources(BackupWriter *writer, int table, Snapshot snapshot)
 }
 
 BackupWriter *
-backup_writer_open(Snapshot snapshot, bool with_history, int secrets)
+backup_writer_open(Snapshot snapshot, bool with_history, int secrets, List *restrictions)
 {
 	BackupWriter *writer = palloc0(sizeof(BackupWriter));
 
@@ -277,6 +279,7 @@ backup_writer_open(Snapshot snapshot, bool with_history, int secrets)
 	integrity_require(PART_STATE | (with_history ? PART_HISTORY : 0), snapshot,
 					  "save a snapshot of", "Save it on another member.");
 	writer->secrets = secrets;
+	writer->restrictions = restrictions;
 	writer->origin.revision = state_machine_position(snapshot).index;
 	writer->origin.cluster_id = read_cluster_id(snapshot);
 	if (with_history)
@@ -369,12 +372,15 @@ record_value(const BackupWriter *writer, const char *section, const Datum *value
 	value = bytes_from_datum(values[CLUSTER_DATA_VALUE]);
 	if (strcmp(section, AUTH_USER_SECTION) == 0 && !(writer->secrets & SECRETS_OF_ETCD_USERS))
 		return bytes_to_datum(auth_user_without_password(value));
-	if (strcmp(section, ACCESS_ROLE_SECTION) != 0 || (writer->secrets & SECRETS_OF_ROLES))
+	if (strcmp(section, ACCESS_ROLE_SECTION) != 0 ||
+		((writer->secrets & SECRETS_OF_ROLES) && writer->restrictions == NIL))
 		return values[CLUSTER_DATA_VALUE];
 	role = role_record_decode(bytes_from_datum(values[CLUSTER_DATA_NAME]), value);
 	if (role == NULL)
 		return bytes_to_datum(bytes_from_string(""));
-	role->verifier = NULL;
+	if (!(writer->secrets & SECRETS_OF_ROLES))
+		role->verifier = NULL;
+	role->grants = unrestricted_grants(role, writer->restrictions);
 	return bytes_to_datum(role_record_encode(role));
 }
 

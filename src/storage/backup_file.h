@@ -53,8 +53,10 @@ typedef enum BackupSecrets
 /*
  * Begin a file of what a snapshot sees, bypassing row security.  For the history, the caller
  * has called history_hold() before it took the snapshot.  ERROR if the tables are corrupt.
+ * The file omits the grants that the restrictions narrow (restricted_grants.h).
  */
-extern BackupWriter *backup_writer_open(Snapshot snapshot, bool with_history, int secrets);
+extern BackupWriter *backup_writer_open(Snapshot snapshot, bool with_history, int secrets,
+										List *restrictions);
 extern void backup_writer_close(BackupWriter *writer);
 
 /* Append the next chunk of the file; false if it was complete. */

@@ -143,26 +143,19 @@ key_terms(Relation rel, const AccessGrant *grant)
 	return terms;
 }
 
-/* Tell whether a grant concerns a table, and if so by which terms. */
-static bool
-find_terms(Relation rel, int table, const AccessGrant *grant, List **terms)
+bool
+grant_concerns(const AccessGrant *grant, bool keys)
 {
 	bool		is_of_sql = grant->origin != NULL && strcmp(grant->origin, SQL_ORIGIN) == 0;
 
-	*terms = NIL;
 	switch (grant->access)
 	{
 		case GRANT_READ:
 		case GRANT_WRITE:
-			if (tables[table].has_keys ? is_of_sql || grant->access == GRANT_WRITE : !is_of_sql)
-				return false;
-			*terms = object_terms(rel, grant, tables[table].has_keys);
-			return true;
+			return keys ? !is_of_sql && grant->access == GRANT_READ : is_of_sql;
 		case GRANT_READ_KEYS:
 		case GRANT_WRITE_KEYS:
-			if (tables[table].has_keys)
-				*terms = key_terms(rel, grant);
-			return tables[table].has_keys;
+			return keys;
 		case GRANT_BACKUP:
 			return true;
 		case GRANT_MONITOR:
@@ -170,6 +163,15 @@ find_terms(Relation rel, int table, const AccessGrant *grant, List **terms)
 			break;
 	}
 	return false;
+}
+
+/* Return the terms by which a grant concerns a table. */
+static List *
+grant_terms(Relation rel, int table, const AccessGrant *grant)
+{
+	if (grant->access == GRANT_READ || grant->access == GRANT_WRITE)
+		return object_terms(rel, grant, tables[table].has_keys);
+	return grant->access == GRANT_BACKUP ? NIL : key_terms(rel, grant);
 }
 
 static List *
@@ -185,8 +187,9 @@ derive_policies(Relation rel, int table, const RoleAccess *access, HistoryLimit 
 		List	   *terms;
 
 		if ((grant->history_start != 0 && limit == HISTORY_LIMIT_EXCLUDE) ||
-			!find_terms(rel, table, grant, &terms))
+			!grant_concerns(grant, tables[table].has_keys))
 			continue;
+		terms = grant_terms(rel, table, grant);
 		if (grant->history_start != 0 && limit == HISTORY_LIMIT_APPLY &&
 			tables[table].has_keys && tables[table].is_history)
 			terms = add_comparison(terms, column(rel, "revision"), get_commutator(Int8LessOperator),

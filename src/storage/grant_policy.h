@@ -21,6 +21,7 @@
 
 #include "common/store.h"
 #include "nodes/plannodes.h"
+#include "protocol/role_record.h"
 #include "utils/relcache.h"
 
 /* What to do about a grant that hides the history before some revision. */
@@ -30,6 +31,9 @@ typedef enum HistoryLimit
 	HISTORY_LIMIT_IGNORE,		/* for questions about the present and the future */
 	HISTORY_LIMIT_EXCLUDE		/* leave such grants out */
 } HistoryLimit;
+
+/* Tell whether a grant shows rows of the tables of keys, or else of those of SQL resources. */
+extern bool grant_concerns(const AccessGrant *grant, bool keys);
 
 /* Return a role's RowSecurityPolicy list for a table.  The caller must not change it. */
 extern List *grant_policies(Relation rel, Oid role, HistoryLimit limit);
