@@ -101,7 +101,13 @@ SET jit = off
 BEGIN ATOMIC
 	WITH node AS (
 		SELECT * FROM jsonb_to_recordset(members) AS (id bigint, member text, self boolean,
-			config jsonb, error text, findings jsonb)
+			config jsonb, scopes jsonb, error text, findings jsonb)
+	), scope AS (
+		-- The name of a grant's policy is a hash of its condition.
+		SELECT key AS policy, value AS condition FROM node, jsonb_each_text(scopes)
+		UNION
+		SELECT polname::text COLLATE "default", pg_get_expr(polqual, polrelid) FROM pg_policy
+		WHERE polrelid IN ('store.resources'::regclass, 'store.keys'::regclass)
 	), item AS (
 		SELECT id, member, c.* FROM node, store.member_config AS c WHERE self
 		UNION ALL
@@ -111,7 +117,9 @@ BEGIN ATOMIC
 		SELECT kind, name, value, array_agg(id) AS holders, min(member) AS holder
 		FROM item GROUP BY kind, name, value
 	), lack AS (
-		SELECT member, held.* FROM node JOIN held ON id <> ALL (holders)
+		SELECT member, held.*, (SELECT min(condition) FROM scope
+				WHERE value ^@ 'policy ' AND policy = split_part(value, ' ', 2)) AS condition
+		FROM node JOIN held ON id <> ALL (holders)
 		WHERE (self OR config IS NOT NULL)
 			-- A member lists the attributes of a role only if that has access there.
 			AND (kind <> 'role' OR value ~ '^(policy |store[.])'
@@ -120,7 +128,7 @@ BEGIN ATOMIC
 	SELECT 'WARNING', member, kind,
 		format('role "%s" lacks %s on member "%s", unlike on member "%s"', name,
 			-- A member lists LOGIN only for a role that has access there.
-			coalesce(string_agg(value, ', ' ORDER BY value COLLATE "C")
+			coalesce(string_agg(concat(value, ' for ' || condition), ', ' ORDER BY value COLLATE "C")
 				FILTER (WHERE value <> 'LOGIN'), 'LOGIN'), member, holder),
 		'grants_differ', ARRAY[member, holder], name
 	FROM lack WHERE kind IN ('role', 'grant', 'key grant')

@@ -49,7 +49,9 @@ STORE_FUNCTION(store_ask_members);
 #define SEED_NAME			"_seed"
 
 #define PEER_QUERY \
-	"SELECT (SELECT jsonb_agg(c) FROM store.member_config AS c), cluster_id, unjoined" \
+	"SELECT (SELECT jsonb_agg(c) FROM store.member_config AS c), cluster_id, unjoined," \
+	" (SELECT coalesce(jsonb_object_agg(polname, pg_get_expr(polqual, polrelid)), '{}')" \
+	"  FROM pg_policy WHERE polrelid IN ('store.resources'::regclass, 'store.keys'::regclass))" \
 	" FROM store_internal.raft_probe()"
 
 /* The columns of both queries.  The SQL objects before 0.4 have only the first. */
@@ -156,7 +158,8 @@ append_peer(StringInfo json, StringInfo findings, const NodeStatus *node, const 
 	if (error == NULL && check_cluster(findings, node, member->name, rows))
 		return;
 	if (error == NULL)
-		appendStringInfo(json, ", \"config\": %s", peer_text(rows, 0));
+		appendStringInfo(json, ", \"config\": %s, \"scopes\": %s", peer_text(rows, 0),
+						 peer_text(rows, 3));
 	else if (error->sqlerrcode != ERRCODE_UNDEFINED_TABLE)	/* not upgraded yet */
 	{
 		appendStringInfoString(json, ", \"error\": ");

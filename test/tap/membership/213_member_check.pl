@@ -54,6 +54,8 @@ sql($two, q{SELECT store.revoke_read('reader')});
 like(findings($one), qr/^WARNING.* on member "node2"/, 'the others warn of a revocation');
 sql($_, q{SELECT store.grant_read('reader', kind => 'Pod')}) for $one, $two;
 sql($_, q{SELECT store.grant_read('reader', kind => 'Job')}) for $two, $three;
+like(findings($_), qr/for \(kind = 'Job'::text\) on member "node1"/,
+	$_->name . ' names the scope of a missing grant') for $one, $two;
 like(findings($two), qr/\A(?:WARNING.*\n?){3}\z/, 'each difference is a finding');
 $cluster->sql_everywhere('DROP OWNED BY reader');
 
