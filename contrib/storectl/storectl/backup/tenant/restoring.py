@@ -359,7 +359,10 @@ def run(options: Namespace) -> Exit:
             if options.file is None and scope.origin is None:
                 # The time may have left the default history when the command is repeated.
                 on_success = cleanup.pop_all()
-                progress(f"if this fails, restore {path} instead of using --at, and then delete it")
+                progress(
+                    f"if this fails, restore {path} instead of using --at; then delete it,"
+                    " because it holds any Secrets"
+                )
             with leases.kept_alive(Session(session.parameters), plan.choices):
                 with partial_unless_done(prefix):
                     write(session, plan, file, prefix)
