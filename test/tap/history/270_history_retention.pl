@@ -283,6 +283,10 @@ await_purge($of_kind);
 is($_->safe_psql('postgres',
 		"SELECT left(object ->> 'v', 1) FROM store.objects_at($before_purge, 'Bulk', 'sql')"),
 	9, 'other kinds keep their history on ' . $_->name) for $cluster->nodes;
+is( sql(qq{BEGIN; SET LOCAL allow_system_table_mods = on;
+		DELETE FROM store.cluster_data WHERE section = 'history.purged';
+		SELECT store.is_purged($of_kind); ROLLBACK}),
+	'f', 'retained rows count until the purge is recorded');
 like(($node->psql('postgres', q{SELECT store.purge('secret')}))[2],
 	qr/WARNING:.*no[ ]kind[ ]"secret"/x, 'a misspelled kind causes a warning');
 
