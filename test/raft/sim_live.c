@@ -538,6 +538,28 @@ all_applied(void)
 }
 
 /* Once per election timeout: what is owed by now? */
+/*
+ * The core promises no progress to a member whose log spans RAFT_MAX_TERM_RUNS
+ * terms without a commit that it knows of.  Only tiny limits get there.
+ */
+static bool
+is_beyond_term_limit(void)
+{
+	for (uint32_t i = 0; i < sim.n_nodes; i++)
+	{
+		const struct node *node = &sim.nodes[i];
+		uint32_t	n_terms = 1;
+
+		if (!node->healed || !node->voter)
+			continue;
+		for (raft_index at = node->log.last; at > node->commit && at > node->log.base; at--)
+			n_terms += log_term(&node->log, at) != log_term(&node->log, at - 1);
+		if (n_terms >= RAFT_MAX_TERM_RUNS)
+			return true;
+	}
+	return false;
+}
+
 void
 live_examine(void)
 {
@@ -600,6 +622,8 @@ live_examine(void)
 	}
 	if (over)
 		stage_is_over(leader);
+	else if (passed > patience && sim.stage == STAGE_RECOVER && is_beyond_term_limit())
+		sim.done = true;
 	else if (passed > patience)
 		fail(SIM_LIVENESS, "%s takes more than %d election timeouts; leader is %u, "
 			 "waiting is %u (wrote: %d, read: %d)", stage_names[sim.stage], (int) patience,
