@@ -128,8 +128,9 @@ BEGIN ATOMIC
 	SELECT 'WARNING', member, kind,
 		format('role "%s" lacks %s on member "%s", unlike on member "%s"', name,
 			-- A member lists LOGIN only for a role that has access there.
-			coalesce(string_agg(concat(value, ' for ' || condition), ', ' ORDER BY value COLLATE "C")
-				FILTER (WHERE value <> 'LOGIN'), 'LOGIN'), member, holder),
+			coalesce(string_agg(concat(value, ' for ' || condition), ', '
+				ORDER BY value COLLATE "C") FILTER (WHERE value <> 'LOGIN'), 'LOGIN'),
+			member, holder),
 		'grants_differ', ARRAY[member, holder], name
 	FROM lack WHERE kind IN ('role', 'grant', 'key grant')
 	GROUP BY member, kind, name, holder

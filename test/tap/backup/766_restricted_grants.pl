@@ -35,7 +35,7 @@ sub omits
 	sql($source, "CREATE POLICY own ON store.$table AS RESTRICTIVE $clauses");
 	my ($grants, $warnings) = restored();
 	is($grants, $remaining, "the grants after a policy on $policy");
-	like($warnings, qr/omits[ ]grants.*these[ ]roles:[ ]\Q$roles\E[.]/sx, 'the save names the roles');
+	like($warnings, qr/omits[ ]grants.*these[ ]roles:[ ]\Q$roles\E[.]/sx, 'it names the roles');
 	return sql($source, "DROP POLICY own ON store.$table");
 }
 
