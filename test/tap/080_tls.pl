@@ -177,6 +177,8 @@ $two->append_conf('postgresql.conf',
 $two->restart;
 for my $node ($one, $three)
 {
+	# A follower has nothing to tell another one, except that it has started.
+	$node->restart;
 	ok( $node->poll_query_until('postgres', q{
 			SELECT last_error ~ 'does not match host name' FROM store.members WHERE name = 'two'}),
 		'a server with the certificate of another address is not told anything by '
