@@ -377,6 +377,11 @@ class Choice(unittest.TestCase):
     def test_equal_writes_with_different_data_need_a_choice(self):
         self.refuses("forked", node("a", [1, 2], chain=7), node("b", [1, 2], chain=8))
 
+    def test_member_at_another_index_settles_no_disagreement(self):
+        early, other = node("a", [1, 2]), node("b", [1, 2], applied=3, chain=7)
+        self.refuses("forked", early, other, node("c", [1, 2], applied=3, chain=8))
+        self.assertTrue(make(early, other, node("c", [1, 2], applied=3, chain=7)).founds)
+
     def test_unreadable_member_may_have_more(self):
         self.refuses("incomplete", node("a", [1, 2]), node("b", [1], errors=["bad page"]))
 

@@ -44,6 +44,12 @@ def disagrees(source: Replica, node: Replica) -> bool:
     return undecided is not None and source.name in undecided.members
 
 
+def others_disagree(source: Replica, nodes: list[Replica]) -> bool:
+    """A member at another index cannot be compared with them, so it does not settle that."""
+    others = [node for node in nodes if node is not source]
+    return any(disagrees(a, b) and disagrees(b, a) for a in others for b in others)
+
+
 def loss(source: Replica, node: Replica) -> writes.Loss:
     """Return the writes of a node that are lost if the source is chosen."""
     kept = source.data
@@ -132,6 +138,8 @@ def choose(found: Inventory, candidates: list[Replica]) -> Replica:
                 f'To keep it and rebuild the other members, use "--from {source.name}".',
             )
         if any(node.cluster_id != cluster_id for node in undecided if node not in older):
+            continue
+        if not source.serves and others_disagree(source, undecided):
             continue
         if all(is_accepted(source, node) for node in losses(source, found)):
             return source
