@@ -537,7 +537,6 @@ all_applied(void)
 	return true;
 }
 
-/* Once per election timeout: what is owed by now? */
 /*
  * The core promises no progress to a member whose log spans RAFT_MAX_TERM_RUNS
  * terms without a commit that it knows of.  Only tiny limits get there.
@@ -560,6 +559,7 @@ is_beyond_term_limit(void)
 	return false;
 }
 
+/* Once per election timeout: what is owed by now? */
 void
 live_examine(void)
 {
