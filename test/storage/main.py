@@ -55,8 +55,13 @@ class Torture:
 
     def choose_target(self, member: Member) -> damage.Target:
         """Prefer the relations that have had the least damage."""
-        found = until(f"{member.name} lists its relations", lambda: damage.targets(member))
-        wanted = [each for each in found if re.search(self.options.relations, each.name)]
+
+        def candidates() -> list[damage.Target]:
+            """A repair empties the tables before it fills them."""
+            found = damage.targets(member)
+            return [each for each in found if re.search(self.options.relations, each.name)]
+
+        wanted = until(f"{member.name} has a relation to damage", candidates)
         self.chance.shuffle(wanted)
         target: damage.Target = min(wanted, key=lambda each: self.families[each.family])
         self.families[target.family] += 1
