@@ -46,6 +46,18 @@ def until(condition):
     return result
 
 
+def whole_history(*flags):
+    """A changed CustomResourceDefinition opens a brief gap, during which the status is 4."""
+
+    def attempt():
+        done = storectl("history", *flags, status=None)
+        if done.returncode not in (0, 4):
+            raise AssertionError(done.output)
+        return done.returncode == 0 and done.stdout
+
+    return until(attempt)
+
+
 def now():
     return datetime.now(UTC).isoformat()
 

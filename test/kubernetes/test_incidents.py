@@ -8,7 +8,7 @@ import json
 import re
 import unittest
 
-from real_cluster import CHART, RecordedCase, now, storectl, until
+from real_cluster import CHART, RecordedCase, now, until, whole_history
 
 LINES = 40
 RUNNING = {"running": {}}
@@ -69,7 +69,7 @@ class IncidentCase(RecordedCase):
 
     def assert_shown(self, cause, symptom):
         def timeline():
-            return storectl("history", f"--since={self.start}").stdout
+            return whole_history(f"--since={self.start}")
 
         until(lambda: re.search(symptom, timeline()))
         top = "\n".join(timeline().split("\n")[:LINES])
@@ -186,7 +186,7 @@ class Quiet(IncidentCase):
         start = now()
         self.run_release()
         self.catch_up()
-        document = json.loads(storectl("history", "--json", f"--since={start}").stdout)
+        document = json.loads(whole_history("--json", f"--since={start}"))
         self.assertTrue(document["changes"])
         self.assertEqual(document["health"], [])
 
