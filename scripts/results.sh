@@ -68,8 +68,9 @@ sum_up()
 		status=1
 	fi
 	if grep -a '^not ok' "$results"; then
-		# CI may keep only the end of the output.
-		head -n 15 "$WORKSHOP/diagnostics" 2>/dev/null || true
+		# CI may keep only the end of the output, and a traceback has its cause at its end.
+		grep -asE -A 3 --no-group-separator 'Failed test|Error: ' "$WORKSHOP/diagnostics" |
+			cut -c 1-200 | head -n 30 || true
 		status=1
 	fi
 	totals "$results"

@@ -10,6 +10,7 @@ use Test::More;
 my %TESTS = (
 	passes => 'ok(1); ok(1); done_testing',
 	fails => 'ok(0); ok(0); done_testing',
+	traces => 'ok(0); diag("frame\n" x 40, "ValueError: empty"); done_testing',
 	dies => 'ok(1); die "no quorum"',
 	bails_out => 'BAIL_OUT("no server")',
 	exits_badly => 'ok(1); done_testing; exit 3',
@@ -44,6 +45,7 @@ my $output = prove('', qw(bails_out dies exits_badly fails passes));
 like($output, qr/^4 passed, 5 failed, 0 skipped\nexit 1$/m, 'each failure is counted');
 like($output, qr/^not ok - $_\.pl/m, "$_ is named") for qw(bails_out dies exits_badly fails);
 like($output, qr/^not ok - dies\.pl did not finish: no quorum/m, 'with the cause of its death');
+like(prove('', 'traces'), qr/^not ok - traces\.pl.*ValueError: empty/ms, 'or its last error');
 
 $output = prove('', qw(skips_all skips_one));
 like($output, qr/^1 passed, 0 failed, 2 skipped\nexit 0$/m, 'skips do not count as passed');
