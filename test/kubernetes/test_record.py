@@ -151,7 +151,12 @@ class Recording(unittest.TestCase):
 
         self.cluster.kubectl("-n", self.name, "delete", "rolebinding", "r")
         storectl("record", "--stop")
-        self.assertIn("nothing can be recorded", storectl("record", status=1).output)
+        # A process that starts slowly looks up to date before its first request has failed.
+        (self.home / "sitecustomize.py").write_text(
+            "import sys, time\ntime.sleep(3 * ('--foreground' in sys.orig_argv))"
+        )
+        path = {"PYTHONPATH": f"{self.home}:{os.environ['PYTHONPATH']}"}
+        self.assertIn("nothing can be recorded", storectl("record", env=path, status=1).output)
 
     def test_values_are_stored_only_on_request(self):
         def stored():

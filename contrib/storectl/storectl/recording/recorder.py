@@ -4,6 +4,7 @@ It holds a lock on a file with its process ID, so that the ID is never that of a
 """
 
 import fcntl
+import math
 import os
 import signal
 import subprocess
@@ -34,6 +35,7 @@ STOP_SECONDS = 10
 POLL_SECONDS = 0.05
 PROGRESS_SECONDS = 10
 SETTLE_SECONDS = 2  # after this, a new change no longer counts as one of the pause
+VERIFY_SECONDS = 60
 
 
 @dataclass
@@ -42,6 +44,7 @@ class Status:
     kinds: list[Resource] = field(default_factory=list)
     stale: list[str] = field(default_factory=list)  # copied kinds that can no longer be read
     synced_at: float = 0  # of the other kinds, on the store's clock
+    is_verified: bool = True  # every other kind has been listed since its last interruption
 
 
 def stop(recording: Recording) -> None:
@@ -120,7 +123,8 @@ def status_of(recording: Recording, target: ApiTarget) -> Status:
         name = "copying"
     else:
         name = "recording" if is_followed else "stalled"
-    return Status(name, kinds, stale, synced_at)
+    is_verified = all(part.reason != UNVERIFIED for part in parts.open.values())
+    return Status(name, kinds, stale, synced_at, is_verified)
 
 
 def target_of(recording: Recording, session: Session) -> ApiTarget:
@@ -145,16 +149,22 @@ def last_words(recording: Recording) -> str:
 
 
 def restart(recording: Recording, target: ApiTarget, *, relist: bool) -> Status:
-    """Return when the new process has caught up with the cluster."""
+    """Return when the new process has caught up with the cluster.
+
+    A kind that has become forbidden is only unverified until several requests have failed.  The
+    wait for that has a limit, because a proxy that cuts watches can keep a kind unverified.
+    """
     stop(recording)
     target.load()
     owner, began, reported_at = target.state.owner, target.now(), time.monotonic()
-    process = spawn(recording, relist=relist)
+    process, deadline = spawn(recording, relist=relist), math.inf
     while process.poll() is None:
         status = status_of(recording, target)
         is_new = target.state.owner != owner
         if is_new and status.state == "recording" and status.synced_at > began + SETTLE_SECONDS:
-            return status
+            deadline = min(deadline, time.monotonic() + VERIFY_SECONDS)
+            if status.is_verified or time.monotonic() > deadline:
+                return status
         if is_new and status.state == "stalled" and target.now() - began > DELAY_SECONDS:
             stop(recording)
             raise CommandError(f"nothing can be recorded:\n{last_words(recording)}")
