@@ -36,7 +36,7 @@ extern void connection_move(Connection *connection, const char *conninfo);
 
 /*
  * Note that the member is up: it has said something on its own connection.
- * Shortens the pause to the shortest there is.
+ * After a silence, that shortens the pause to the shortest there is.
  */
 extern void connection_heard(Connection *connection);
 
