@@ -45,7 +45,8 @@ refuse_login(const char *detail)
 	ereport(FATAL,
 			(errcode(ERRCODE_INVALID_AUTHORIZATION_SPECIFICATION),
 			 errmsg("the cluster does not accept this login of role \"%s\"", login.role),
-			 errdetail_internal("%s", detail)));
+			 errdetail_internal("%s", detail),
+			 errdetail_log("%s The client's address is %s.", detail, MyProcPort->remote_host)));
 }
 
 /* A monitor must be able to log in while the table is locked or damaged. */
