@@ -36,6 +36,8 @@ refusal(const NodeStatus *node)
 
 	if (node->removed)
 		return "this member was removed from its cluster";
+	if (node->unjoined)
+		return "this member has not joined a cluster yet";
 	if (node->detached)
 		return "this member is detached from its cluster";
 	PG_TRY();
