@@ -291,7 +291,9 @@ def warn_of_other_cluster(bundle: Bundle, name: str, cluster_id: str) -> None:
     )
 
 
-def choose_members(bundle: Bundle, given: Mapping[str, str]) -> Iterator[Session]:
+def choose_members(
+    bundle: Bundle, given: Mapping[str, str], *, expects_new: bool = False
+) -> Iterator[Session]:
     """Yield the serving members of the bundle's cluster, or else the best server that responds.
 
     The bundle's cluster is preferred even to one that is serving.
@@ -320,7 +322,7 @@ def choose_members(bundle: Bundle, given: Mapping[str, str]) -> Iterator[Session
         message = "could not connect to any member:" + "".join(failures)
         raise CommandError(message, code=Exit.UNAVAILABLE)
     _, session, name, cluster_id = max(candidates, key=lambda candidate: candidate[0])
-    if cluster_id and not bundle.accepts(cluster_id):
+    if cluster_id and not (expects_new or bundle.accepts(cluster_id)):
         warn_of_other_cluster(bundle, name, cluster_id)
     yield session
 
@@ -338,11 +340,11 @@ def named_servers(given: dict[str, str]) -> Iterator[Session]:
                 yield session
 
 
-def connections(options: Namespace) -> Iterator[Session]:
+def connections(options: Namespace, *, expects_new: bool = False) -> Iterator[Session]:
     """Connect to one member after another, the best first.  Fails if there is none."""
     login = Login.of(options)
     if login.bundle and not login.is_direct:
-        return choose_members(login.bundle, login.parameters)
+        return choose_members(login.bundle, login.parameters, expects_new=expects_new)
     return named_servers(login.parameters)
 
 

@@ -103,7 +103,9 @@ crash(@names);
 remove_tree("$top/$_") for @names;
 succeeds(init($_), "init $_") for @names;
 succeeds([qw(grant early monitor --create)], 'a grant does not make the new cluster nonempty');
-succeeds([ qw(snapshot restore --yes), glob "$backups/*" ], 'restore');
+my ($restored, undef, $warnings) = storectl(qw(snapshot restore --yes), glob "$backups/*");
+is($restored, 0, 'restore') or diag($warnings);
+unlike($warnings, qr/restore \s a \s backup/x, 'it does not advise a restore');
 
 ok(api_writes('restored'), 'the API server works again');
 like($kubernetes->kubectl(qw(get namespaces)), qr/finished/x, 'with its objects');

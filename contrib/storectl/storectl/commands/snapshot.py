@@ -45,7 +45,7 @@ from storectl.bundle import Bundle
 from storectl.cluster import recording
 from storectl.cluster.refounding import Refounding
 from storectl.cluster.survey import check_unfinished
-from storectl.database import Session, connect
+from storectl.database import Session, connect, connections
 from storectl.errors import SUPERUSER_HINT, CommandError, Exit
 from storectl.files import resolve
 from storectl.output import Table, confirm, progress, report, warn, with_progress
@@ -355,7 +355,7 @@ def restore_all(options: Namespace) -> Exit:
     file = None if options.on_server else formats.verify(options.file)
     if file:
         formats.check_limits(file)
-    session = connect(options)
+    session = next(connections(options, expects_new=True))
     if not session.is_superuser():
         raise CommandError("restoring requires a superuser", SUPERUSER_HINT)
     file = file or peek_on_server(session, options.file)
