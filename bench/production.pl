@@ -301,24 +301,47 @@ sub join_member
 	return;
 }
 
+# At full size, these also make etcd compact its log, as in a cluster that has run a while.
+sub update_some
+{
+	my ($system, $count) = @_;
+
+	observe([], load_command($system, "-count=$count", '-operations=' . int($count / 20),
+		qw(-any-revision update)));
+	return;
+}
+
+# The rounds meet the store at different points between two checkpoints.
+sub crashes
+{
+	my ($count) = @_;
+	my %seconds;
+
+	for my $system (map { $_ % 2 ? @systems : reverse @systems } 1 .. $rounds)
+	{
+		update_some($system, $count);
+		push @{ $seconds{ $system->{name} } }, my $restart = time_crash($system);
+		report('%-16s%6.1f s', "$system->{name} crash", $restart);
+	}
+	requires_near_etcd('After a crash, median', restart => 1.5,
+		map { { name => $_->{name}, restart => median(@{ $seconds{ $_->{name} } }) } } @systems);
+	return;
+}
+
 sub large
 {
 	my $count = $ENV{OBJECTS} // 200_000;
 	my %wanted = map { $_ => 1 } split q{ }, $ENV{BENCH_STEPS};
-	my @crashes;
 
-	for my $system (@systems)
+	fill($_, "-count=$count") for @systems;
+	if ($wanted{crash})
 	{
-		fill($system, "-count=$count");
-
-		# At full size, these also make etcd compact its log, as in a cluster that has run a while.
-		observe([], load_command($system, "-count=$count", '-operations=' . int($count / 20),
-			qw(-any-revision update)));
-		next if !$wanted{crash};
-		push @crashes, { name => $system->{name}, restart => time_crash($system) };
-		report('%-16s%6.1f s', "$system->{name} crash", $crashes[-1]{restart});
+		crashes($count);
 	}
-	requires_near_etcd('After a crash', restart => 1.5, @crashes) if @crashes;
+	else
+	{
+		update_some($_, $count) for @systems;
+	}
 	$rounds = $ENV{ROUNDS} // 3;
 	report_summary(compare_lists($count)) if $wanted{list};
 	requires_near_etcd('Snapshot', restore => 1.5, map { snapshot($_, $count) } @systems)
