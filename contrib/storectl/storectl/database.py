@@ -320,7 +320,11 @@ def choose_members(
         return
     if not candidates:
         message = "could not connect to any member:" + "".join(failures)
-        raise CommandError(message, code=Exit.UNAVAILABLE)
+        hint = (
+            "Start the members. If they have moved, or the CA was rotated, copy the current"
+            " certificate directory here."
+        )
+        raise CommandError(message, hint, Exit.UNAVAILABLE)
     _, session, name, cluster_id = max(candidates, key=lambda candidate: candidate[0])
     if cluster_id and not (expects_new or bundle.accepts(cluster_id)):
         warn_of_other_cluster(bundle, name, cluster_id)

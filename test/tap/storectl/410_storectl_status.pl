@@ -125,4 +125,13 @@ like(fails(['verify'], 4, qr/not all members/, 'verify fails with a member down'
 	qr/^a +not checked/m, 'and names it');
 is(join(' ', repair_of('a', 'missing voter')), "init $top/certs/a", 'the hint starts the member');
 
+# The last member has not noticed yet that it is alone.
+StoreCluster::poll('a leader', sub { sql('b', 'SELECT store.barrier() > 0') eq 't' });
+sql($_, "ALTER SYSTEM SET store.election_timeout = '10min'", 'SELECT pg_reload_conf()') for qw(b c);
+StoreCluster::poll('a read', sub { sql('c', 'SELECT store.barrier() > 0') eq 't' });
+stop('b');
+fails([@status], 3, qr/does not respond/, 'status tells at once that no member serves');
+stop('c');
+fails([qw(get configmaps)], 3, qr/copy the current certificate/, 'the directory may be outdated');
+
 done_testing();

@@ -291,7 +291,9 @@ class Diagnosis:
                 message = f'"{name}" is declared but is not a member, and does not respond'
             move = commands.here("member", "replace", f"{name}=HOST")
             drop = commands.here("member", "remove", name)
-            advice = f"If the machine is gone: {move}" if is_member else f"To do without it: {drop}"
+            advice = f"If the machine is gone: {move}"
+            if not is_member:
+                advice += f" To do without it: {drop}"
             if not self.has_leader:
                 advice = "If its disk is lost, first restore the quorum." if is_member else ""
             if probe.error is not None and getattr(probe.error, "pgcode", None):

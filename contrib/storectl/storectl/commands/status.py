@@ -146,11 +146,21 @@ def print_findings(findings: list[Finding]) -> None:
         if command:
             progress(printable(f"hint: {f'on {host}, ' if host else ''}run: {command}"))
         if host:
-            progress("hint: If that server was set up with -D, add the same option.")
+            progress("hint: First copy the directory there. Add -D if the server was set up so.")
         if advice:
             progress(printable(f"hint: {advice}"))
     if pages := dict.fromkeys(finding.runbook for finding in findings):
         progress(f"runbooks in the manual: {', '.join(pages)}")
+
+
+def serves(survey: Survey) -> bool:
+    """A member takes an election timeout to notice that it has lost its quorum."""
+    # A standby is healthy too, but serves nothing.
+    healthy = [node for node in survey.active if node.state.health != "CRITICAL"]
+    voters = {name for name, each in survey.reference.members.items() if each["role"] == "voter"}
+    if 2 * sum(node.name in voters for node in survey.peers) > len(voters):
+        return bool(healthy)
+    return any(node.session.is_serving() for node in healthy)
 
 
 def run(options: Namespace) -> Exit:
@@ -172,6 +182,4 @@ def run(options: Namespace) -> Exit:
         if survey.bundle and survey.bundle.cluster_id is None:
             learn_cluster_id(survey.bundle, diagnosis.reference.session, diagnosis.cluster_id)
         return Exit.OK
-    # A standby is healthy too, but serves nothing.
-    serves = any(node.state.health != "CRITICAL" for node in survey.active)
-    return Exit.DEGRADED if serves else Exit.UNAVAILABLE
+    return Exit.DEGRADED if serves(survey) else Exit.UNAVAILABLE
