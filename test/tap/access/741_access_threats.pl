@@ -77,6 +77,10 @@ is($verifiers{reader}, 0, "a reader's snapshot has no verifier");
 is($verifiers{operator}, 1, "an administrator's has only those of etcd users");
 is($verifiers{nightly}, 2, 'that of the backup grant has all');
 like(as(reader => $SNAPSHOT), qr/omits[ ]the[ ]passwords/x, 'the reader is told');
+sql('CREATE POLICY own ON store.resources AS RESTRICTIVE TO app USING (true)');
+is( join(' ', map { scalar(() = as($_ => $SNAPSHOT) =~ /SCRAM-SHA-256/gx) } qw(reader nightly)),
+	'0 2', 'the same holds for records from which a restrictive policy removes grants');
+sql('DROP POLICY own ON store.resources');
 like(as(nightly => $_), qr/42501/x, "the backup grant cannot $_")
   for q{SELECT store.delete('ConfigMap', 'x', 'shop')}, 'SELECT store.compact(1)',
   'TABLE store.cluster_data';

@@ -224,6 +224,10 @@ for my $name (qw(app admin))
 	like(psql_as(login($leaked, $_ => $role), 'SELECT 1'), qr/revoked/x, "$_ refuses its login")
 	  for @names;
 }
+like(slurp_file("$top/b/server.log"), qr/revoked[.][ ]The[ ]client's[ ]address[ ]is[ ]127[.]/x,
+	'the log says where such a login came from');
+like(slurp_file("$top/a/server.log"), qr/not[ ]accepting[ ]clients:.*has[ ]not[ ]joined/x,
+	'and that a new member was waiting for the others');
 fails([ 'certs', '-d', $certs, '--revoke', "$certs/ca.crt" ], 1, qr/depends[ ]on/x,
 	'the CA in use cannot be revoked');
 fails([ 'certs', '-d', $certs, '--revoke', "$admin/client.crt" ], 1, qr/this[ ]session/x,
