@@ -45,7 +45,7 @@ from storectl.bundle import Bundle
 from storectl.cluster import recording
 from storectl.cluster.refounding import Refounding
 from storectl.cluster.survey import check_unfinished
-from storectl.database import Session, connect, connections
+from storectl.database import Session, connections
 from storectl.errors import SUPERUSER_HINT, CommandError, Exit
 from storectl.files import resolve
 from storectl.output import Table, confirm, progress, report, warn, with_progress
