@@ -7,9 +7,9 @@
  * and put an empty store on the member's port.
  *
  * pg_upgradecluster restarts the old server with a temporary hba_file and runs
- * pg_dumpall.  If that fails, it drops the new cluster and restarts the old one
- * normally.  Its hook scripts can also abort, but they leave the old server closed to
- * clients, and they protect only where a package has installed them.
+ * pg_dumpall --quote-all-identifiers.  If that fails, it drops the new cluster and restarts
+ * the old one normally.  Its hook scripts can also abort, but they leave the old server
+ * closed to clients, and they protect only where a package has installed them.
  *
  * Copyright (c) 2026, store contributors
  *
@@ -20,36 +20,44 @@
 #include <fnmatch.h>
 
 #include "admin/hooks.h"
+#include "miscadmin.h"
+#include "tcop/utility.h"
 #include "utils/guc.h"
-
-/* Nothing here needs Kerberos' headers. */
-#undef ENABLE_GSS
-#include "libpq/auth.h"
 
 /* See temp_hba_conf() in pg_upgradecluster. */
 #define TEMPORARY_HBA_FILE	"*/pg_hba.??????.conf"
 
-static ClientAuthentication_hook_type prev_ClientAuthentication_hook = NULL;
+static ProcessUtility_hook_type prev_ProcessUtility = NULL;
+
+/* The application name would not identify a dump, because PGAPPNAME replaces it. */
+static bool
+begins_dump(const Node *statement)
+{
+	const VariableSetStmt *set = (const VariableSetStmt *) statement;
+
+	return IsA(statement, VariableSetStmt) && set->name != NULL &&
+		strcmp(set->name, "quote_all_identifiers") == 0;
+}
 
 static void
-refuse_dump_upgrade(Port *port, int status)
+refuse_dump(PlannedStmt *pstmt, const char *queryString, bool readOnlyTree,
+			ProcessUtilityContext context, ParamListInfo params, QueryEnvironment *queryEnv,
+			DestReceiver *dest, QueryCompletion *qc)
 {
-	if (prev_ClientAuthentication_hook)
-		prev_ClientAuthentication_hook(port, status);
-
-	if (status == STATUS_OK && port->application_name != NULL &&
-		strcmp(port->application_name, "pg_dumpall") == 0 &&
-		fnmatch(TEMPORARY_HBA_FILE, HbaFileName, 0) == 0)
-		ereport(FATAL,
+	if (begins_dump(pstmt->utilityStmt))
+		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("cannot upgrade a server with extension \"store\" by a dump"),
 				 errdetail("A dump holds no store data."),
 				 errhint("Run pg_upgradecluster with --method=upgrade.")));
+	prev_ProcessUtility(pstmt, queryString, readOnlyTree, context, params, queryEnv, dest, qc);
 }
 
 void
 dump_upgrade_guard_init(void)
 {
-	prev_ClientAuthentication_hook = ClientAuthentication_hook;
-	ClientAuthentication_hook = refuse_dump_upgrade;
+	if (IsBinaryUpgrade || fnmatch(TEMPORARY_HBA_FILE, HbaFileName, 0) != 0)
+		return;
+	prev_ProcessUtility = ProcessUtility_hook ? ProcessUtility_hook : standard_ProcessUtility;
+	ProcessUtility_hook = refuse_dump;
 }

@@ -36,7 +36,9 @@ sql(q{SELECT store.put('{"apiVersion": "v1", "kind": "Thing", "metadata": {"name
 append_to_file("$top/pg_hba.AbC123.conf", "local all all peer\n");
 control(qw(old stop));
 control(qw(old start -o), "-c hba_file=$top/pg_hba.AbC123.conf");
-like((capture('pg_dumpall', '-g', @connection))[2], qr/holds no store data/, 'the dump method');
+like((capture('env', $_, qw(pg_dumpall -s --quote-all-identifiers), @connection))[2],
+	qr/holds no store data/, "the dump method, with $_")
+  for '--unset=PGAPPNAME', 'PGAPPNAME=other';
 control(qw(old stop));
 
 system_or_bail(qw(initdb -N -k -E UTF8 --locale=C new));
