@@ -1,5 +1,5 @@
-# storectl recover reports the loss of writes without history: leases, etcd users, quotas and
-# compacted deletions.
+# storectl recover reports the loss of writes without history: leases, etcd users, quotas,
+# purges and compacted deletions.
 
 use strict;
 use warnings;
@@ -71,6 +71,21 @@ like(verdict(), qr/^loses an unknown number.*\n.*too old to compare$/,
 	'once they have changed, those after the last common event are in doubt');
 return_detached('c');
 succeeds([ @recover, qw(--yes --from a) ], 'the others are rebuilt');
+
+# a misses a purge, so its data still has the leaked value.
+put('leaked');
+catch_up(@names);
+crash('a');
+catch_up(qw(b c));
+await('b', q{SELECT store.purge('ConfigMap') > 0});
+sql('b', 'CHECKPOINT');
+crash(qw(b c));
+start('a');
+recover_alone();
+return_detached('b');
+like(verdict(), qr/^ +purge of the history: repeat it afterwards$/m, 'a missed purge is listed');
+return_detached('c');
+succeeds([ @recover, qw(--yes --from a) ], 'the purge is given up');
 
 # a misses some records.
 add_records('a', 4);

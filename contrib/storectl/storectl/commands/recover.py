@@ -107,6 +107,8 @@ def describe_choice(source: Replica, found: Inventory) -> Row:
 
 
 def whereabouts(write: Row) -> str:
+    if write["names"] == [writes.PURGE]:
+        return "repeat it afterwards"
     if write["applied"]:
         return f"read it on {' or '.join(write['tables'])}"
     return f"only in the log of {' and '.join(write['logs'])}"

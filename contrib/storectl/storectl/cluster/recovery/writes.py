@@ -38,6 +38,7 @@ CHANGES = """
 LEASE, AUTH, QUOTA = "etcd lease", "etcd user or role", "quota"
 ACCESS = "role, grant or revoked certificate"
 TABLES = {LEASE, AUTH, QUOTA, ACCESS}
+PURGE = "purge of the history"
 LEASE_DIGEST = "SELECT sum(hashtextextended((id, ttl, role)::text, 0)) FROM store.leases"
 # These are the records that a new cluster inherits; see src/storage/cluster_data.h.
 RECORD_DIGESTS = """
@@ -105,9 +106,9 @@ def read_log(session: Session, writes: Writes) -> None:
         if len(header) < HEADER.size:
             writes.errors.append(f"log entry {index} is corrupt")
             continue
-        operation, time, *_, method = HEADER.unpack_from(header)
+        operation, time, _, _, kind_length, *_, method = HEADER.unpack_from(header)
         writes.entries[index] = time
-        label = None
+        label = PURGE if operation == COMPACT and kind_length else None
         if operation == KEYS:
             is_quota = method == RECORD and header.startswith(QUOTA_SECTION, REQUEST_OFFSET)
             label = QUOTA if is_quota else WITHOUT_HISTORY.get(method)
