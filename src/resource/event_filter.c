@@ -12,14 +12,18 @@
 #include "common/hashfn.h"
 #include "resource/resource.h"
 
-/* Return the object with another metadata.resourceVersion. */
+/*
+ * Return the previous state with the metadata.resourceVersion of the change.  In a mirror, that is
+ * the source's, which only the new state has.
+ */
 static Jsonb *
-stamped(Jsonb *object, int64 resource_version)
+stamped(const WatchEvent *event)
 {
 	JsonbValue	version;
 
-	value_string(&version, psprintf(INT64_FORMAT, resource_version));
-	return object_with(object, "resourceVersion", &version);
+	if (event->object == NULL || !object_metadata(event->object, "resourceVersion", &version))
+		value_string(&version, psprintf(INT64_FORMAT, event->resource_version));
+	return object_with(event->previous, "resourceVersion", &version);
 }
 
 bool
@@ -37,7 +41,7 @@ event_filter(const Selector *selector, WatchEvent *event)
 		return false;
 
 	if (event->object == NULL || (!after && !is_deleted))
-		event->object = stamped(event->previous, event->resource_version);
+		event->object = stamped(event);
 	event->type = !before ? "ADDED" : after ? "MODIFIED" : "DELETED";
 	return true;
 }

@@ -192,4 +192,19 @@ is_deeply(
 	'other channels do not');
 is(($node->psql('template1', 'LISTEN "store.pods"'))[2], '', 'another database does not warn');
 
+# A mirrored object has the resourceVersion of its source, also when it leaves a selector.
+my ($unmirrored) = rows('SELECT store.barrier()');
+rows(<<"SQL") for [ 9001, 'a' ], [ 9002, 'b' ];
+SELECT put('/mirror/pods/shop/web', '{"metadata":{"resourceVersion":"$_->[0]","name":"web",'
+	'"namespace":"shop","labels":{"team":"$_->[1]"}},"apiVersion":"v1","kind":"Pod"}'::text)
+SQL
+is_deeply(
+	[
+		rows(qq{SELECT type, object #>> '{metadata,resourceVersion}'
+			FROM store.watch($unmirrored, 'Pod', label_selector => 'team=a', origin => '/mirror')
+			WHERE type <> 'BOOKMARK'})
+	],
+	[ 'ADDED 9001', 'DELETED 9002' ],
+	'a watch keeps the resource versions of a mirror');
+
 done_testing();
