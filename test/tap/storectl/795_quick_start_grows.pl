@@ -105,4 +105,16 @@ init($_) for qw(b a);
 is(sql($_, $KEPT), $before, "$_ has the cluster ID, object, history and grant") for qw(a b c);
 succeeds([ 'verify', '--certs', "$top/certs/admin" ], 'the members agree');
 
+# On Debian, a restored data directory is started with a configuration that lacks the library.
+my $bare = StoreCluster->server('bare');
+$bare->safe_psql('postgres', 'CREATE EXTENSION store');
+$bare->safe_psql('postgres', 'SELECT store.put(' . StoreCluster::configmap('kept', 1) . ')');
+$bare->append_conf('postgresql.conf', "shared_preload_libraries = ''");
+$bare->restart;
+succeeds([ qw(certs -d), "$top/bare", 'bare=127.0.0.1:' . $bare->port . ':' . free_port() ],
+	'certs for a server without the library');
+succeeds([ 'init', "$top/bare/bare", '--yes', -D => $bare->data_dir ], 'init while it runs');
+is($bare->safe_psql('postgres', q{SELECT count(*) FROM store.list('ConfigMap')}),
+	1, 'it serves its data');
+
 done_testing();

@@ -60,6 +60,7 @@ from storectl.output import confirm, progress, report, wait_for, warn
 from storectl.pki import pem, signing
 
 # The command line overrides the files, and a restart keeps it.
+IS_LOADED = "SELECT count(*) > 0 FROM pg_settings WHERE name = 'store.node_name'"
 PENDING_SETTINGS = """
     SELECT string_agg(name, ', ') FROM pg_settings
     WHERE pending_restart AND source <> 'command line'
@@ -116,8 +117,13 @@ def find_database(server: Server, name: str) -> Session | None:
 
 
 def former_name(session: Session | None, bundle: Bundle) -> str | None:
-    """Return the name of the server's member, unless it has none or has the bundle's."""
-    name = state_of(session).name if session and session.has_extension() else bundle.name
+    """Return the name of the server's member, unless it has none or has the bundle's.
+
+    Like a stopped server, one that was restored without its configuration cannot tell.
+    """
+    if not (session and session.has_extension() and session.value(IS_LOADED)):
+        return None
+    name = state_of(session).name
     return None if name == bundle.name else name
 
 
