@@ -26,6 +26,7 @@ FROM unnest('{ConfigMap,Secret}'::text[]) AS kind, unnest('{shop,bank}'::text[])
 SELECT put('/r/pods/shop/web', object('Pod', 'shop', 'web'));
 SELECT store.put(object('Namespace', NULL, 'shop')), store.delete('Namespace', 'shop'),
 	store.delete('Secret', 'a', 'shop'), store.put(object('Namespace', NULL, 'shop'));
+SELECT store.put(object('Namespace', NULL, 'gone')), store.delete('Namespace', 'gone');
 SQL
 
 my $DENIED = qr/error: permission denied to read/;
@@ -55,6 +56,8 @@ my @CASES = (
 	[ tenant => 'undelete pod/web -n shop', 1, qr/only some Pod.*no deletion.*can read/s ],
 	[ admin => 'undelete ns/shop', 1, qr/cannot read Secret objects.*may be left to restore/s ],
 	[ vault => 'undelete ns/shop --dry-run', 0, qr/\A(?!.*this role).*Secret .* restore$/s ],
+	[ admin => 'undelete ns/gone -o yaml', 4, qr/name: gone.*cannot read were not restored/s ],
+	[ admin => 'undelete ns/gone --yes', 4, qr/Restored 1 .*cannot read were not restored/s ],
 
 	[ admin => 'apply --dry-run -f -', 1, qr/^-: Secret bank\/a: permission denied/, $secret ],
 	[ admin => "snapshot save $file", 1, qr/permission denied to save a snapshot/ ],

@@ -38,6 +38,7 @@ from storectl.undo.execution import stage
 from storectl.undo.options import conclude
 from storectl.undo.states import RESTORE, History, State, amount, listing
 
+HIDDEN = "objects that this role cannot read were not restored"
 PLAN_COLUMNS = ("kind", "namespace", "name", "revision", "action")
 
 
@@ -141,7 +142,7 @@ def omissions(plan: list[State]) -> tuple[list[str], list[str]]:
     return problems, [hint] if kinds else []
 
 
-def print_manifests(plan: list[State]) -> Exit:
+def print_manifests(plan: list[State], *, is_partial: bool) -> Exit:
     for state in plan:
         if state.action == RESTORE:
             state.action = api_plan.limitation(state) or RESTORE
@@ -150,7 +151,7 @@ def print_manifests(plan: list[State]) -> Exit:
         hint = "remove spec.claimRef.uid from their PersistentVolumes"
         warn(f"to bind {listing(claims)} to retained volumes, {hint}")
     shared.print_manifests([manifests.portable(state.object) for state in states])
-    return conclude(omissions(plan)[0], [])
+    return conclude(omissions(plan)[0] + [HIDDEN] * is_partial, [])
 
 
 def create(creator: Creator, options: Namespace, *, is_partial: bool) -> Exit:
@@ -170,8 +171,7 @@ def create(creator: Creator, options: Namespace, *, is_partial: bool) -> Exit:
     earlier = len(creator.uids)
     creator.execute(options.wait)
     problems += (f"{s} was left out: {s.action[6:]}" for s in plan if s.action == rules.UNCERTAIN)
-    if is_partial:
-        problems.append("objects that this role cannot read were not restored")
+    problems += [HIDDEN] * is_partial
     conclude(creator.problems + problems, hints + creator.hints)
     suffix = f", {earlier} of them in an earlier run" if earlier else ""
     progress(f"Restored {amount(len(creator.uids))}{suffix}.")
@@ -191,7 +191,9 @@ def explain(creator: Creator) -> None:
         warn(f'if {release} was upgraded or uninstalled, use "storectl undo" to restore its record')
 
 
-def write(session: Session, origin: str, plan: list[State], options: Namespace) -> Exit:
+def write(
+    session: Session, origin: str, plan: list[State], options: Namespace, *, is_partial: bool
+) -> Exit:
     hazards.refuse(plan)
     states = [state for state in plan if state.action == RESTORE]
     if not states:
@@ -207,6 +209,7 @@ def write(session: Session, origin: str, plan: list[State], options: Namespace) 
             raise
         raw.check_restored(session, states, options.wait)
         progress(f"Restored {len(written)} of {total}.")
+        return conclude([HIDDEN] * is_partial, [])
     return Exit.OK
 
 
@@ -240,7 +243,7 @@ def run(options: Namespace) -> Exit:
         completeness.check_last_states(session, found, plan, partial=options.partial)
     rules.explain(found, plan)
     if options.output:
-        return print_manifests(plan)
+        return print_manifests(plan, is_partial=is_partial)
     if creator and options.dry_run:
         creator.dry_run()
     show(options, plan)
@@ -249,4 +252,4 @@ def run(options: Namespace) -> Exit:
         raise CommandError("only objects that this role cannot read may be left to restore", hint)
     if creator:
         return create(creator, options, is_partial=is_partial)
-    return write(session, origin, plan, options)
+    return write(session, origin, plan, options, is_partial=is_partial)
