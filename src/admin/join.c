@@ -130,29 +130,37 @@ cluster_encode_members(const NodeStatus *node)
 	return log_store_encode_membership(&membership);
 }
 
-/* Let a node in as a learner, after any change of the membership that is under way. */
+/* Send a request to the raft worker, and repeat it for a while if that is put off. */
 static void
-admit(const char *name, const char *conninfo, uint8 understands)
+call_patiently(QueuedKind kind, const char *data, Size length)
 {
 	uint64		deadline = monotonic_ms() + store_request_timeout;
-	AdmitRequest request;
 	RequestId	id;
 	Answer		answer;
 
-	memset(&request, 0, sizeof(request));
-	strlcpy(request.name, name, sizeof(request.name));
-	strlcpy(request.conninfo, conninfo, sizeof(request.conninfo));
-	request.understands = understands;
 	for (;;)
 	{
 		request_begin(&id);
-		request_call(QUEUED_ADMIT, &id, (char *) &request, sizeof(request), &answer);
+		request_call(kind, &id, data, length, &answer);
 		if (answer.kind != ANSWER_LATER)
 			return;
 		if (monotonic_ms() >= deadline)
 			request_raise(&answer);
 		cluster_pause();
 	}
+}
+
+/* Let a node in as a learner, after any change of the membership that is under way. */
+static void
+admit(const char *name, const char *conninfo, uint8 understands)
+{
+	AdmitRequest request;
+
+	memset(&request, 0, sizeof(request));
+	strlcpy(request.name, name, sizeof(request.name));
+	strlcpy(request.conninfo, conninfo, sizeof(request.conninfo));
+	request.understands = understands;
+	call_patiently(QUEUED_ADMIT, (char *) &request, sizeof(request));
 }
 
 /*
@@ -325,16 +333,12 @@ void
 join_adopt(AdoptRequest header, const bytea *membership)
 {
 	StringInfoData request;
-	RequestId	id;
-	Answer		answer;
 
 	header.length = VARSIZE(membership) - VARHDRSZ;
 	initStringInfo(&request);
 	appendBinaryStringInfo(&request, (char *) &header, sizeof(header));
 	appendBinaryStringInfo(&request, VARDATA(membership), header.length);
-
-	request_begin(&id);
-	request_call(QUEUED_ADOPT, &id, request.data, request.len, &answer);
+	call_patiently(QUEUED_ADOPT, request.data, request.len);
 }
 
 /* Ask the leader, which may be busy with another change, to forget us. */

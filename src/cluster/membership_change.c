@@ -480,12 +480,18 @@ membership_change_upgrade(uint64 now_ms, struct raft_event *event, LogEntry *ent
  * ------------------------------------------------------------------------
  */
 
+static bool
+is_idle(void)
+{
+	return pg_atomic_read_u64(&progress->applied_index) == ready_written();
+}
+
 bool
 membership_change_is_idle_and_empty(void)
 {
 	bool		empty;
 
-	if (pg_atomic_read_u64(&progress->applied_index) != ready_written())
+	if (!is_idle())
 		return false;
 	worker_begin("looking for resources");
 	empty = state_machine_is_empty();
@@ -507,6 +513,12 @@ may_adopt(const QueuedRecord *record, const RaftState *former)
 		return request_refuse(&record->request, ERRCODE_STORE_UNAVAILABLE,
 							  "the identity of this node was changed concurrently",
 							  NULL, "Try again.");
+
+	/* An empty node has entries too, such as the one that raises its protocol version. */
+	if (!unjoined && !is_idle())
+		return request_put_off(&record->request, ERRCODE_STORE_UNAVAILABLE,
+							   "cannot join: this node has not applied its own log yet", NULL,
+							   "Try again. If this lasts, see store.problems.");
 	if (!unjoined && !membership_change_is_idle_and_empty())
 		return request_refuse(&record->request, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 							  "cannot join: the store of this node is not empty",

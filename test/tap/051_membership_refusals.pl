@@ -331,4 +331,21 @@ $cluster->join_node($leaver, $leader);
 $cluster->wait_all_writable;
 $cluster->is_same_everywhere('until that one was removed; then it joins');
 
+# An entry that is not applied yet, here for a new name, does not make a node count as nonempty.
+my $busy = new_node('busy');
+$busy->safe_psql('postgres', 'SELECT store.barrier()');
+my $applier = $busy->safe_psql('postgres',
+	q{SELECT pid FROM pg_stat_activity WHERE backend_type = 'store apply worker'});
+$busy->poll_query_until('postgres', "SELECT wait_event_type = 'Extension' AND xact_start IS NULL"
+	  . " FROM pg_stat_activity WHERE pid = $applier") or die 'the apply worker does not rest';
+kill 'STOP', $applier;
+$busy->append_conf('postgresql.conf', 'store.node_name = renamed');
+$busy->reload;
+$busy->poll_query_until('postgres', 'SELECT last_index > applied_index FROM store.status')
+  or die 'the node is not renamed';
+is_refused($busy, "SELECT store.join($there)", 'RS503', qr/not applied its own log/,
+	'a busy node joins');
+kill 'CONT', $applier;
+is(scalar $busy->psql('postgres', "SELECT store.join($there)"), 0, 'it joins once it is idle');
+
 done_testing();
