@@ -59,8 +59,8 @@ from storectl.host.supervisor import Supervisor
 from storectl.output import confirm, progress, report, wait_for, warn
 from storectl.pki import pem, signing
 
-# The command line overrides the files, and a restart keeps it.
 IS_LOADED = "SELECT count(*) > 0 FROM pg_settings WHERE name = 'store.node_name'"
+# The command line overrides the files, and a restart keeps it.
 PENDING_SETTINGS = """
     SELECT string_agg(name, ', ') FROM pg_settings
     WHERE pending_restart AND source <> 'command line'
