@@ -34,11 +34,6 @@
  * to connect.  Only a message that was accepted resets them: a connection that
  * opens and then accepts nothing is no success.
  *
- * A server that responds and then rejects the login, for a wrong certificate for
- * example, starts a process and logs a line each time.  There the pause goes on
- * growing with the age of the problem.  It stays short if nothing responds, so that
- * a cluster serves soon after a partition.
- *
  * A peer that is stopped but whose kernel is alive keeps the connection open
  * and answers nothing.  As long as its receive buffer is not full, TCP does not
  * notice; CONNECTION_STALL_LIMIT_MS does.
@@ -84,9 +79,8 @@
 #define CONNECTION_MIN_PAUSE_MS		100
 #define CONNECTION_MAX_PAUSE_MS		500
 
-/* While logins are rejected, a pause is this fraction of their duration, up to the limit. */
-#define CONNECTION_REJECTED_DIVISOR		4
-#define CONNECTION_REJECTED_PAUSE_MS	5000
+StaticAssertDecl(4 * CONNECTION_MAX_PAUSE_MS <= CALL_INTERVAL_MS,
+				 "an empty node relies on being called by the cluster that misses it");
 
 /* The peer is to answer after so long, or so many bytes. */
 #define CONNECTION_ASK_MS				50
@@ -142,8 +136,6 @@ struct Connection
 
 	bool		wanted;			/* asked for while we could not send */
 	int			n_failures;		/* since a message was last accepted */
-	bool		has_responded;	/* the server, during this attempt to connect */
-	int64		rejected_since; /* 0 unless the latest attempts were rejected */
 	int64		heard_at;		/* when the peer last said something on its connection */
 	int64		paused_at;		/* when the latest pause began */
 	int64		pause_until;	/* no attempt (DOWN), no message (UP) before */
@@ -186,16 +178,12 @@ static void
 connection_pause(Connection *connection)
 {
 	int			doublings = Min(connection->n_failures, 10);
-	int64		pause = Min(CONNECTION_MIN_PAUSE_MS << doublings, CONNECTION_MAX_PAUSE_MS);
-	int64		now = monotonic_ms();
 
-	if (connection->rejected_since != 0)
-		pause = Max(pause, Min((now - connection->rejected_since) / CONNECTION_REJECTED_DIVISOR,
-							   CONNECTION_REJECTED_PAUSE_MS));
 	connection->n_failures++;
 	connection->status.failures++;
-	connection->paused_at = now;
-	connection->pause_until = now + pause;
+	connection->paused_at = monotonic_ms();
+	connection->pause_until = connection->paused_at +
+		Min(CONNECTION_MIN_PAUSE_MS << doublings, CONNECTION_MAX_PAUSE_MS);
 }
 
 static void
@@ -262,10 +250,6 @@ connection_fail(Connection *connection, const char *reason)
 {
 	bool		was_up = (connection->state == CONNECTION_UP);
 
-	if (was_up || !connection->has_responded)
-		connection->rejected_since = 0;
-	else if (connection->rejected_since == 0)
-		connection->rejected_since = monotonic_ms();
 	peer_error_fold(connection->status.last_error, sizeof(ErrorText), reason);
 	connection_close(connection);
 	connection_pause(connection);
@@ -387,7 +371,6 @@ connection_open(Connection *connection)
 
 	Assert(connection->state == CONNECTION_DOWN && connection->conn == NULL);
 	connection->wanted = false;
-	connection->has_responded = false;
 	connection->farewell[0] = '\0';
 
 	scratch = AllocSetContextCreate(connection->context, "store connection options",
@@ -428,7 +411,6 @@ connection_established(Connection *connection)
 {
 	connection->state = CONNECTION_UP;
 	connection->status.connected = true;
-	connection->rejected_since = 0;
 	connection->pause_until = 0;
 	connection->status.last_error[0] = '\0';
 	connection->logged_error[0] = '\0';
@@ -495,8 +477,6 @@ connection_poll(Connection *connection)
 
 	/* See connection_socket_changed() */
 	connection->socket_changed = true;
-	if (connection->interest == WL_SOCKET_READABLE && status != PGRES_POLLING_FAILED)
-		connection->has_responded = true;
 
 	switch (status)
 	{
@@ -681,7 +661,6 @@ connection_tick(Connection *connection, int64 now)
 			break;
 		case CONNECTION_CONNECTING:
 		case CONNECTION_PREPARING:
-			connection->has_responded = false;	/* silence is no rejection */
 			connection_fail(connection, "timeout expired");
 			break;
 		case CONNECTION_UP:
@@ -763,7 +742,6 @@ connection_move(Connection *connection, const char *conninfo)
 
 	/* The failures were the old address's. */
 	connection->n_failures = 0;
-	connection->rejected_since = 0;
 	connection->pause_until = 0;
 	connection->status.last_error[0] = '\0';
 	connection->logged_error[0] = '\0';

@@ -1,4 +1,4 @@
-# A member whose login is rejected tries less and less often, although it hears from that peer.
+# A member whose login is rejected keeps its pause, although it hears from that peer.
 
 use strict;
 use warnings;
@@ -20,7 +20,8 @@ sub failures
 
 # Without a leader, the follower asks for votes several times a second.  The restart ends its
 # promise to wait for the old timeout.
-$follower->append_conf('postgresql.conf', "store.election_timeout = '300ms'");
+$follower->append_conf('postgresql.conf', "store.election_timeout = '100ms'");
+$follower->append_conf('postgresql.conf', "store.heartbeat_interval = '20ms'");
 $follower->restart;
 $follower->poll_query_until('postgres', 'SELECT store.barrier() > 0') or die "no leader\n";
 my ($before, $began) = (failures(), time);
@@ -28,9 +29,9 @@ $follower->safe_psql('postgres', $_)
   for 'ALTER ROLE peer NOLOGIN',
   q{SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'peer'};
 
-# At the usual longest pause of half a second, these would take about 6 seconds.
-StoreCluster::poll('15 failures', sub { failures() >= $before + 15 });
-cmp_ok(time - $began, '>', 8, 'the pause between attempts grows');
+# With pauses of half a second, these take 11 seconds, and with the shortest pause about 3.
+StoreCluster::poll('25 failures', sub { failures() >= $before + 25 });
+cmp_ok(time - $began, '>', 6, 'its messages do not end the pause between attempts');
 
 $follower->safe_psql('postgres', 'ALTER ROLE peer LOGIN');
 $cluster->set_election_timeout('1min', $follower);
