@@ -85,15 +85,22 @@ check_put(KeyStore *store, const PutRequest *request)
 	return exists ? NULL : &ETCD_KEY_NOT_FOUND;
 }
 
-/* Tell whether a put updates an API server's object that is being deleted. */
+/*
+ * Tell whether a put updates an API server's object that is being deleted.  An eviction first
+ * adds a condition to its Pod, whose type is literal in JSON and protobuf alike.  Any other
+ * occurrence only lets the writer use the reserve, as a false timestamp would.
+ */
 static bool
 is_part_of_deletion(const Command *command, const PutRequest *request, const KeyValue *before)
 {
+	static const char eviction[] = "DisruptionTarget";
 	KubernetesIdentity object;
 
 	return command != NULL && command->version >= 4 && before->version > 0 &&
 		kubernetes_identify(request->key, request->value, command->version, &object) &&
-		object.is_terminating;
+		(object.is_terminating ||
+		 (strcmp(object.key.kind, "Pod") == 0 &&
+		  memmem(request->value.data, request->value.length, eviction, strlen(eviction)) != NULL));
 }
 
 /* Check a put against a pending deletion, and add it to the plan for the quotas. */

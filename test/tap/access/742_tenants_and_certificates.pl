@@ -4,6 +4,7 @@ use strict;
 use warnings;
 
 use AccessClients qw(curl etcd key put_key login psql_as);
+use Guards ();
 use InitCluster qw(deploy port crash start sql await catch_up);
 use IPC::Run;
 use JSON::PP;
@@ -85,7 +86,24 @@ is(pod(web => '', 100), 0, 'a Pod');
 succeeds([qw(tenant add blue --max-size 100)], 'the quota is lowered');
 is(pod(web => '', 101), $NO_SPACE, 'the Pod cannot grow');
 is(pod(new => $DELETING, 1), $NO_SPACE, 'no new one is excused');
-is(pod(web => $DELETING, 100), 0, 'but its deletion can begin');
+is(pod(web => '}, "status": {"conditions": [{"type": "DisruptionTarget"}]', 100), 0,
+	'but it can be evicted');
+is(pod(web => $DELETING, 200), 0, 'and its deletion can begin');
+
+# API servers store built-in kinds as protobuf.  The fields are metadata and status.
+sub protobuf_pod
+{
+	my ($metadata, @rest) = @_;
+
+	return put_key($blue, a => '/blue/pods/shop/web', "k8s\0" . Guards::pb(
+			1 => Guards::pb(1 => 'v1', 2 => 'Pod'),
+			2 => Guards::pb(1 => Guards::pb(1 => 'web', 3 => 'shop', @$metadata), @rest)));
+}
+my @condition = map { [ 3 => Guards::pb(2 => Guards::pb(1 => $_, 6 => 'x' x 1000)) ] }
+  qw(Ready DisruptionTarget);
+is(protobuf_pod([], @{ $condition[0] }), $NO_SPACE, 'in protobuf, too, the Pod cannot grow');
+is(protobuf_pod([], @{ $condition[1] }), 0, 'except for an eviction');
+is(protobuf_pod([ 2 => 'x' x 2000, 9 => Guards::pb(1 => \1_800_000_000) ]), 0, 'or a deletion');
 my $big = "$top/big.json";
 append_to_file($big, encode_json({ key => key('/blue/pods/shop/web'),
 	value => key(qq|{"apiVersion": "v1", "kind": "Pod", "metadata": {"namespace": "shop",
