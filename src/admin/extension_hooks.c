@@ -225,8 +225,14 @@ check_database_statement(Node *stmt)
 static bool
 drops_store(const Node *stmt)
 {
-	return IsA(stmt, DropStmt) && ((const DropStmt *) stmt)->removeType == OBJECT_EXTENSION &&
-		list_member(((const DropStmt *) stmt)->objects, makeString(pstrdup("store")));
+	const DropStmt *drop = (const DropStmt *) stmt;
+
+	/* A superuser may be dropping the extension's owner. */
+	if (IsA(stmt, DropOwnedStmt))
+		return superuser();
+	return IsA(stmt, DropStmt) &&
+		(drop->removeType == OBJECT_EXTENSION || drop->removeType == OBJECT_SCHEMA) &&
+		list_member(drop->objects, makeString(pstrdup("store")));
 }
 
 /*

@@ -48,17 +48,24 @@ ok($node->poll_query_until('postgres', $is_gone), 'an idle DROP EXTENSION is end
 is($node->safe_psql('postgres', $PUT), 'Replaced', 'and the store continues');
 $idle->{run}->kill_kill;
 
-is((StoreCluster::sqlstate($node, <<'SQL'))[1], '', 'a working DROP EXTENSION succeeds');
-DO $$
+$node->safe_psql('postgres', 'CREATE ROLE owner SUPERUSER');
+for my $drop ('EXTENSION store', 'SCHEMA store CASCADE', 'OWNED BY owner CASCADE')
+{
+	is((StoreCluster::sqlstate($node, <<"SQL"))[1], '', "a working DROP $drop succeeds");
+SET client_min_messages = warning;
+DO \$\$
 BEGIN
-	DROP EXTENSION store;
+	DROP $drop;
 	WHILE NOT EXISTS (SELECT FROM pg_locks JOIN pg_stat_activity USING (pid)
 		WHERE waitstart < clock_timestamp() - interval '3 s' AND backend_type = 'store raft worker')
 	LOOP
 		PERFORM pg_sleep(0.1), pg_stat_clear_snapshot();
 	END LOOP;
 END
-$$;
+\$\$;
 SQL
+	$node->safe_psql('postgres', "DROP EXTENSION IF EXISTS store; DROP SCHEMA IF EXISTS store;
+		SET ROLE owner; CREATE EXTENSION store; $PUT");
+}
 
 done_testing();
