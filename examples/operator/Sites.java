@@ -1,7 +1,7 @@
 /*
  * An operator with JDBC: each Site gets a ConfigMap with its page.
  *
- *     java -cp postgresql.jar Sites.java 'jdbc:postgresql://a,b,c/postgres?connectTimeout=3'
+ *     java -cp postgresql.jar Sites.java jdbc:postgresql://{a,b,c}/postgres'?connectTimeout=3'
  *
  * Start several copies: one leads, and another one goes on if it dies.  All that a copy
  * writes is written only as long as it leads.  The store deletes the ConfigMap after its Site.
@@ -128,8 +128,9 @@ class Sites {
                 // then the Lease runs out
             }
         }));
-        while (!stopping) {
-            try (Connection db = DriverManager.getConnection(args[0])) {
+        // The driver alone would return to the first host that answers, even if it has no quorum.
+        for (int turn = 0; !stopping; turn++) {
+            try (Connection db = DriverManager.getConnection(args[turn % args.length])) {
                 new Sites(db).lead();
             } catch (SQLException e) {
                 // whatever it is: ask another node, and begin with the list

@@ -1,6 +1,6 @@
 // An operator with pgx: each Site gets a ConfigMap with its page.
 //
-//	go run . 'postgres://a,b,c/postgres?connect_timeout=3'
+//	go run . postgres://{a,b,c}/postgres'?connect_timeout=3'
 //
 // Start several copies: one leads, and another one goes on if it dies.  All that a copy
 // writes is written only as long as it leads.  The store deletes the ConfigMap after its Site.
@@ -131,12 +131,15 @@ func main() {
 	defer stop()
 	host, _ := os.Hostname()
 	me := fmt.Sprintf("%s-%d", host, os.Getpid())
-	for ctx.Err() == nil {
+	// The driver alone would return to the first host that answers, even if it has no quorum.
+	members, dsn := os.Args[1:], ""
+	for turn := 0; ctx.Err() == nil; turn++ {
 		// whatever fails: ask another node, and begin with the list
-		fmt.Fprintln(os.Stderr, lead(ctx, os.Args[1], me))
+		dsn = members[turn%len(members)]
+		fmt.Fprintln(os.Stderr, lead(ctx, dsn, me))
 		time.Sleep(500 * time.Millisecond)
 	}
-	if db, err := pgx.Connect(context.Background(), os.Args[1]); err == nil {
+	if db, err := pgx.Connect(context.Background(), dsn); err == nil {
 		db.Exec(context.Background(), "SELECT store.resign('sites', $1)", me)
 	}
 }

@@ -1,12 +1,13 @@
 #!/usr/bin/python3
 """An operator with psycopg2: each Site gets a ConfigMap with its page.
 
-    ./sites.py 'host=a,b,c dbname=postgres connect_timeout=3'
+    ./sites.py postgres://{a,b,c}/postgres'?connect_timeout=3&tcp_user_timeout=5000'
 
 Start several copies: one leads, and another one goes on if it dies.  All that a copy
 writes is written only as long as it leads.  The store deletes the ConfigMap after its Site.
 """
 
+import itertools
 import json
 import os
 import signal
@@ -90,9 +91,10 @@ def lead(cursor):
 
 if __name__ == "__main__":
     signal.signal(signal.SIGTERM, lambda *_: sys.exit())
-    while True:
+    # The driver alone would return to the first host that answers, even if it has no quorum.
+    for dsn in itertools.cycle(sys.argv[1:]):
         try:
-            cursor = connect(sys.argv[1])
+            cursor = connect(dsn)
             try:
                 lead(cursor)
             except SystemExit:

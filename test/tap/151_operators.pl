@@ -42,6 +42,10 @@ sub ask
 	return $node->safe_psql('postgres', $sql);
 }
 
+# This server accepts connections and fails all calls, like a member that is cut off.
+my $useless = StoreCluster->server('useless');
+$useless->safe_psql('postgres', q{CREATE ROLE app LOGIN PASSWORD 'no-secret'});
+
 my $serial = 0;
 
 # A copy of the operator, which asks another node first than the last one.
@@ -56,12 +60,14 @@ sub start_copy
 	local $ENV{PGUSER} = 'app';
 	local $ENV{PGPASSWORD} = 'no-secret';
 	local $ENV{PGAPPNAME} = $name;
+	my @commands =
+	  map { [ Languages::command($language, 'examples/operator', 'sites', $_) ] } $useless->port,
+	  @ports;
+	my @command = (@{ shift @commands }, map { $_->[-1] } @commands);
 	return {
 		name => $name,
 		output => $output,
-		run => IPC::Run::start(
-			[ Languages::command($language, 'examples/operator', 'sites', @ports) ],
-			'<', \undef, '>', $output, '2>&1')
+		run => IPC::Run::start(\@command, '<', \undef, '>', $output, '2>&1')
 	};
 }
 
