@@ -407,6 +407,13 @@ class Guards(MirrorCase):
         self.fails('no kind matches "confgmaps"')
         self.assertEqual(*self.both_sides())
 
+    def test_mistyped_skipped_kind_is_not_copied(self):
+        self.start("--skip-kinds=secrtes")
+        self.fails('no kind matches "secrtes", and secrets would be copied')
+        self.assertEqual(self.copy("Secret"), {})
+        self.start("--skip-kinds=secrtes*,gadgets.example.org")
+        self.follows()
+
     def test_other_cluster_is_refused(self):
         self.start()
         self.check_equal()

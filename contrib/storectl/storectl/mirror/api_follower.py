@@ -21,7 +21,14 @@ from storectl.kube.client import Client
 from storectl.kube.discovery import Resource, discover
 from storectl.kube.redaction import is_redacted, redact_annotations
 from storectl.mirror import marker_key
-from storectl.mirror.api_kinds import DEFINING, Kinds, is_wanted, unmatched
+from storectl.mirror.api_kinds import (
+    DEFINING,
+    Kinds,
+    check_spelling,
+    is_chosen,
+    is_wanted,
+    unmatched,
+)
 from storectl.mirror.api_objects import Redactor, Renderer, is_secret
 from storectl.mirror.api_reader import Reader
 from storectl.mirror.api_source import OtherCluster, Source, identify
@@ -91,6 +98,13 @@ class ApiFollower:
             )
             raise CommandError(message, "Add --relist to delete them from the copy.")
 
+    def check_skipped_kinds(self) -> None:
+        if skipped := self.options.skip_kinds:
+            served = discover(self.client).preferred()
+            copied = {position.resource.name for position in self.target.positions().values()}
+            new = [r for r in served if r.name not in copied and is_chosen(r, self.options)]
+            check_spelling(skipped, served, new)
+
     def redact(self, resource: Resource) -> None:
         """Remove stored values without the source's help: it may now forbid Secrets."""
         target, pending = self.target, Position(resource, is_redacted=False)
@@ -120,6 +134,7 @@ class ApiFollower:
         """Take the checkpoint over from any process that is still writing it."""
         target = self.target
         target.load()
+        self.check_skipped_kinds()
         if target.value:
             self.check_resumption()
         else:

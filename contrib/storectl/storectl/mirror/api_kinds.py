@@ -5,6 +5,7 @@ import time
 from argparse import Namespace
 from collections.abc import Callable
 from dataclasses import replace
+from difflib import get_close_matches
 from fnmatch import fnmatchcase
 from urllib.parse import quote
 
@@ -35,8 +36,23 @@ def matches(resource: Resource, patterns: list[str]) -> bool:
     return any(p in singulars or fnmatchcase(name, p) for name in names for p in patterns)
 
 
+def is_wildcard(pattern: str) -> bool:
+    return bool(set(pattern) & set("*?["))
+
+
 def unmatched(patterns: list[str], resources: list[Resource]) -> list[str]:
     return [p for p in patterns if not any(matches(resource, [p]) for resource in resources)]
+
+
+def check_spelling(skipped: list[str], served: list[Resource], new: list[Resource]) -> None:
+    """Refuse to begin copying a kind whose name resembles a skipped one that does not exist."""
+    names = {name: r for r in new for name in (r.kind.lower(), r.plural, r.name)}
+    for pattern in unmatched([p for p in skipped if not is_wildcard(p)], served):
+        if similar := get_close_matches(pattern, names, n=1, cutoff=0.8):
+            raise CommandError(
+                f'no kind matches "{pattern}", and {names[similar[0]].name} would be copied',
+                f'Correct --skip-kinds. For a kind that is installed later, write "{pattern}*".',
+            )
 
 
 def scopes(resource: Resource, options: Namespace) -> list[str]:
@@ -46,12 +62,14 @@ def scopes(resource: Resource, options: Namespace) -> list[str]:
 
 
 def is_wanted(resource: Resource, options: Namespace) -> bool:
+    return resource.namespace in scopes(resource, options) and is_chosen(resource, options)
+
+
+def is_chosen(resource: Resource, options: Namespace) -> bool:
     if matches(resource, options.skip_kinds):
         return False
-    if resource.namespace not in scopes(resource, options):
-        return False
     if resource.name in OPTIONAL:
-        return matches(resource, [name for name in options.kinds if not set(name) & set("*?[")])
+        return matches(resource, [name for name in options.kinds if not is_wildcard(name)])
     # Undo recognizes the cluster by the namespace kube-system.
     return resource.name == "namespaces" or matches(resource, options.kinds or ["*"])
 
