@@ -8,6 +8,7 @@ use KeyObjects;
 use PostgreSQL::Test::Utils;
 use StoreCluster;
 use Storectl qw(capture storectl succeeds fails);
+use StorectlAdvice;
 use StorectlGuards qw(refuses answer keys_of files);
 use Test::More;
 
@@ -268,6 +269,15 @@ refuses(\&everything, [ @restore, '-y', '--at', $_->[0] ], @$_[ 1, 2 ], "--at $_
   for [ 'now', 2, qr/date/x ], [ '2999-01-01', 1, qr/future/x ],
   [ '2001-01-01', 1, qr/no \s time \s zone .* 00:00:00 [+-] .* before/sx ];
 fails([ @restore, qw(--dry-run --at 0s) ], 0, qr/repeat .* --at \s '\d{4}-/x, '--at a duration');
+{
+	local $ENV{TMPDIR} = PostgreSQL::Test::Utils::tempdir();
+	my $files = sub { return scalar grep { !/^[.]+$/x } slurp_dir($ENV{TMPDIR}) };
+
+	StorectlAdvice::killed_after('QuotaList', @restore, '-y', '--at', $then);
+	is($files->(), 1, 'a restore that is killed while it plans leaves the earlier keys in a file');
+	succeeds([ @restore, '--dry-run', '--at', $then ], 'the next one');
+	is($files->(), 0, 'deletes it');
+}
 my ($kept) = answer([ @restore, '--at', $then ], 'y',
 	sub { sql(q{SELECT put('/blue/many/1', 'x')}) })
   =~ /restore \s (\S+ [.] snapshot) \s instead/x;

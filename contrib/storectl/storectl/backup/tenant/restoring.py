@@ -5,7 +5,7 @@ no progress to keep: a repeated command finds fewer differences.
 """
 
 import hashlib
-import os
+import secrets
 import tempfile
 import time
 from argparse import Namespace
@@ -20,7 +20,7 @@ from typing import NamedTuple
 from psycopg2.errors import ReadOnlySqlTransaction
 
 from storectl import integrity
-from storectl.backup import formats, records
+from storectl.backup import backup_files, formats, records
 from storectl.backup.records import Key, Lease
 from storectl.backup.snapshot_file import SnapshotFile
 from storectl.backup.tenant import leases, moving, sources
@@ -325,6 +325,17 @@ def finish_advance(options: Namespace) -> None:
             advancing.advance(session, revision, options)
 
 
+def keep_spare(part: Path) -> Path:
+    """Give the part a name that outlasts a failure, and that the user is told first."""
+    spare = part.with_name(f"storectl-{secrets.token_hex(4)}.snapshot")
+    progress(
+        f"if this fails, restore {spare} instead of using --at; then delete it,"
+        " because it holds any Secrets"
+    )
+    spare.hardlink_to(part)
+    return spare
+
+
 def run(options: Namespace) -> Exit:
     prefix: bytes = options.prefix
     with ExitStack() as cleanup:
@@ -332,10 +343,7 @@ def run(options: Namespace) -> Exit:
             finish_advance(options)
         path = options.file
         if path is None:
-            descriptor, name = tempfile.mkstemp(prefix="storectl-", suffix=".snapshot")
-            os.close(descriptor)
-            path = Path(name)
-            cleanup.callback(path.unlink)
+            path, _ = cleanup.enter_context(backup_files.part(Path(tempfile.gettempdir())))
         session, file, scope, plan = integrity.on_any_member(
             options, partial(prepare, options=options, path=path)
         )
@@ -355,19 +363,14 @@ def run(options: Namespace) -> Exit:
             confirm(options, f"{text} {advancing.CONSEQUENCE}" if goal else text)
             if goal:
                 advancing.advance(session, goal, options)
-            on_success = ExitStack()
-            if options.file is None and scope.origin is None:
-                # The time may have left the default history when the command is repeated.
-                on_success = cleanup.pop_all()
-                progress(
-                    f"if this fails, restore {path} instead of using --at; then delete it,"
-                    " because it holds any Secrets"
-                )
+            # The time may have left the default history when the command is repeated.
+            spare = keep_spare(path) if options.file is None and scope.origin is None else None
             with leases.kept_alive(Session(session.parameters), plan.choices):
                 with partial_unless_done(prefix):
                     write(session, plan, file, prefix)
                 check_result(session, plan, scope)
-            on_success.close()
+            if spare:
+                spare.unlink(missing_ok=True)
         if is_foreign(session, file):
             written = {key for key in plan.wanted if plan.action(key) != "keep"}
             moving.finish(session, file, options, written)
