@@ -18,7 +18,11 @@ from argparse import (
 from pathlib import Path
 
 import psycopg2
-from psycopg2.errorcodes import INSUFFICIENT_PRIVILEGE
+from psycopg2.errorcodes import (
+    DATETIME_FIELD_OVERFLOW,
+    INSUFFICIENT_PRIVILEGE,
+    INVALID_DATETIME_FORMAT,
+)
 from psycopg2.extensions import parse_dsn
 
 from storectl import VERSION, arguments, commands, verbose
@@ -124,6 +128,8 @@ def main() -> int:
         return fail(options, str(error), error.hint, error.code)
     except psycopg2.Error as error:
         code = Exit.UNAVAILABLE if is_unavailable(error) else Exit.FAILED
+        if error.pgcode in (INVALID_DATETIME_FORMAT, DATETIME_FIELD_OVERFLOW):
+            code = Exit.USAGE  # the server reads the times of the command line
         fallback = GRANT_HINT if error.pgcode == INSUFFICIENT_PRIVILEGE else None
         if code is Exit.UNAVAILABLE and error.pgcode is None:
             fallback = getattr(options, "connection_hint", None)

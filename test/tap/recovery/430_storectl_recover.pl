@@ -71,6 +71,16 @@ like($out, qr/--from a loses 1 acknowledged[^\n]*\n[^\n]*fork/, 'the write of th
 # All members come back from copies, and a page of one table is empty on the first.
 succeeds([ @recover, qw(--yes --from a) ], 'the chosen side is kept');
 my $count = 'SELECT count(*) FROM store.resources';
+{
+	my $kept = cluster_of('a');
+
+	sql('a', q{SELECT store.transfer_leadership('b')});
+	crash('c');
+	$out = fails([ @recover, qw(--yes --from a) ], 4, qr/is kept/, 'a repeated recovery');
+	is(cluster_of('a'), $kept, 'leaves a cluster that serves as it is');
+	like($out, qr/"c" is missing: start its server(?!.*rebuilt)/s, 'a stopped member is started');
+	start('c');
+}
 sql($_, 'SELECT store.barrier(); CHECKPOINT') for @names;
 my $table = sql('a', q{SELECT pg_relation_filepath('store.resources')});
 capture(qw(pg_ctl stop -D), "$top/$_") for @names;

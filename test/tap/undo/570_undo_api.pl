@@ -183,6 +183,7 @@ sql(qq{SELECT put('/other/namespaces/default', object('Namespace', NULL, 'defaul
 refuses($state, [ @undelete, qw(cm/stale -y) ], 1, qr{still has ConfigMap/stale}, 'a stale copy');
 
 # revert
+fails([ 'revert', @api, qw(deploy/web --to junk) ], 2, qr/"junk"/, 'a time that is none');
 my @revert = ('revert', @api, 'deploy/web', '--to', sql('SELECT now()'));
 my $IMAGE = '.spec.template.spec.containers[0].image';
 kubectl(qw(patch deploy/web -p), '{"metadata": {"labels": {"tier": null, "broken": "yes"}},

@@ -44,6 +44,7 @@ from storectl.output import (
 HEADER = ("NAME", "ADDRESS", "CLUSTER", "STATE", "LAST INDEX", "TERM", "LAST WRITE")
 NAMES_SHOWN = 20
 MIRROR_RECORDS = "store/mirror:"  # as in storectl.etcd.client, which needs gRPC
+START = "start its server"  # it is a member of the serving cluster
 RESCUE = 'see "Rescue discarded writes" in forks.md'
 # A member repeats a failed check of the others within 10 s; see src/admin/member_check.c.
 SETTLING_SECONDS = 30
@@ -253,6 +254,8 @@ def await_health(members: list[Replica], timeout: float) -> None:
 
 
 def remedy(name: str, chosen: Plan, found: Inventory) -> str:
+    if name in member_list.actual(chosen.source.session) and not chosen.is_retirable:
+        return f'{START}, or if its data is lost, run "storectl init certs/{name}"'
     if not (found.listed or member_list.declared(chosen.source.session)):
         # No list remembers the member, so a later recovery would not find it.
         start = "start an empty server there" if chosen.is_retirable else "start it"
@@ -325,7 +328,7 @@ def recover(request: Request, result: Row) -> Exit:
     result |= {"source": chosen.source.name, "cluster_id": cluster_id, "missing": missing}
     lines = [f"cluster {cluster_id} serves clients"]
     lines += [printable(f'"{name}" is missing: {advice}') for name, advice in missing.items()]
-    if missing:
+    if not all(advice.startswith(START) for advice in missing.values()):
         lines.append("Keep clients away from the missing members until they are rebuilt.")
     request.show("\n".join(lines))
     return Exit.DEGRADED if missing else Exit.OK
