@@ -23,8 +23,9 @@ def touch(directory, *names):
         (directory / name).touch()
 
 
-def open_server(data):
-    return creation.open_server(data, BINDIR, 5442, Mock(side_effect=CommandError("not confirmed")))
+def open_server(data, others_serve=True):
+    confirm = Mock(side_effect=CommandError("not confirmed"))
+    return creation.open_server(data, BINDIR, 5442, confirm, lambda: others_serve)
 
 
 class Machine(unittest.TestCase):
@@ -134,6 +135,23 @@ class Guards(Machine):
     def test_missing_volume_is_replaced_only_with_consent(self):
         self.add_other_cluster()
         self.assert_refused("not confirmed")
+
+    def test_member_without_data_needs_consent_or_serving_members(self):
+        self.add_other_cluster()
+        with patch.object(creation.configuration, "included_file", return_value=Path("store.conf")):
+            self.assertRaisesRegex(CommandError, "not confirmed", open_server, None, False)
+            self.assertFalse(self.data.exists())
+            open_server(None)
+        self.assertTrue((self.data / "PG_VERSION").exists())
+
+    def test_settings_in_the_data_directory_are_set_aside(self):
+        touch(self.data, "PG_VERSION")
+        (self.data / "postgresql.auto.conf").write_text("# edited")
+        self.etc.mkdir()
+        (self.etc / unfinished.MARKER).write_text(str(self.data))
+        self.assertIsNone(unfinished.discard(self.etc))
+        (kept,) = self.etc.glob("unfinished-*/postgresql.auto.conf")
+        self.assertEqual((kept.read_text(), os.listdir(self.data)), ("# edited", []))
 
     def test_configuration_is_set_aside_each_time(self):
         self.etc.mkdir()

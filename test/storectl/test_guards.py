@@ -276,7 +276,7 @@ class Guards(unittest.TestCase):
                 create_directory=Mock(),
                 open_debian=Mock(),
             ):
-                creation.open_server(None, None, 5432, Mock())
+                creation.open_server(None, None, 5432, Mock(), Mock())
             self.assertEqual({path.name for path in Path(directory).iterdir()}, names)
 
     def test_member_of_another_cluster_is_not_reported_ready(self):

@@ -278,7 +278,13 @@ sql('c', 'SELECT store.detach(cluster_id) FROM store.status');
 fails([ @admin, qw(recover --from a --dry-run) ], 0, $drift, 'and recover');
 crash('c');
 rmtree($data{c});
-fails(init('c'), 0, $drift, 'and init');
+StoreCluster::poll('a leads', sub {
+	sql('a', q{SELECT store.transfer_leadership('a')});
+	sql('a', 'SELECT state FROM store.status') eq 'leader';
+});
+fails(init('c'), 5, qr/$drift.*will get access/s, 'init asks before it copies that grant');
+is(sql('c', q{SELECT count(*) FROM pg_roles WHERE rolname = 'kube'}), 0, 'and copies nothing');
+fails([ @{ init('c') }, '--yes' ], 0, $drift, 'unless that is confirmed');
 StoreCluster::poll('the repeated revocation', sub {
 	sql('c', 'SELECT store.barrier()') =~ /^\d+$/ && (storectl(@grant, '--revoke'))[0] == 0;
 });

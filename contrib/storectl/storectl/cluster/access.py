@@ -109,15 +109,17 @@ def check_role_clashes(target: Session, wanted: list[Row], confirm: Callable[[st
         confirm(f"These existing roles get the cluster's passwords and grants: {clashes}.")
 
 
-def warn_of_drift(source: Session, others: Iterable[Session]) -> None:
-    """Only the operator knows which member is right, and a repair must not wait for that."""
+def warn_of_drift(source: Session, others: Iterable[Session]) -> bool:
+    """Tell whether the source has access that another member lacks, and may have revoked."""
 
     def grants(session: Session) -> set[tuple[str, str]]:
         return {(row["name"], row["value"]) for row in session.rows(ACCESS)}
 
+    has_more = False
     for other in others:
         try:
-            if other.cluster_id() and (differing := grants(source) ^ grants(other)):
+            if other.cluster_id() and (differing := (own := grants(source)) ^ grants(other)):
+                has_more |= not own.isdisjoint(differing)
                 roles = ", ".join(sorted({name for name, _ in differing}))
                 warn(
                     f'grants and password hashes are copied from "{state_of(source).name}",'
@@ -127,6 +129,13 @@ def warn_of_drift(source: Session, others: Iterable[Session]) -> None:
                 )
         except psycopg2.Error as error:
             warn(f"could not compare the members' grants: {describe(error)}")
+    return has_more
+
+
+def check_drift(source: Session, others: Iterable[Session], confirm: Callable[[str], None]) -> None:
+    """Only the operator knows which member is right."""
+    if warn_of_drift(source, others):
+        confirm("The new member will get access that another member does not give.")
 
 
 def keep_newer_features(

@@ -118,7 +118,7 @@ class Enrollment:
             self.warn_of_other_address(self.donor)
             progress("copying roles and grants from the cluster")
             wanted = access.export(self.donor)
-            access.warn_of_drift(self.donor, self.voters)
+            access.check_drift(self.donor, self.voters, self.confirm)
             foreign = [row for row in wanted.rows if row["name"] not in ROLES]
             access.check_role_clashes(session, foreign, self.confirm)
         with session.transaction():

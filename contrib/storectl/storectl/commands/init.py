@@ -24,7 +24,7 @@ import os
 import re
 import sys
 from argparse import ArgumentParser, ArgumentTypeError, Namespace
-from contextlib import suppress
+from contextlib import closing, suppress
 from dataclasses import replace
 from datetime import datetime
 from functools import partial
@@ -60,6 +60,8 @@ from storectl.output import confirm, progress, report, wait_for, warn
 from storectl.pki import pem, signing
 
 IS_LOADED = "SELECT count(*) > 0 FROM pg_settings WHERE name = 'store.node_name'"
+# A peer cannot read the file.  Unlike a subject, a time has only one spelling.
+CA_EXPIRIES = "SELECT not_after FROM store.certificates WHERE setting = 'ssl_ca_file'"
 # The command line overrides the files, and a restart keeps it.
 PENDING_SETTINGS = """
     SELECT string_agg(name, ', ') FROM pg_settings
@@ -263,33 +265,42 @@ def confirm_trust(
     return {path: pem.encode(dropped)} if dropped else {}
 
 
-def drop_retired_authorities(source: Bundle, contents: dict[str, bytes]) -> None:
-    """The server would otherwise accept their certificates until it has caught up."""
+def drop_retired_authorities(source: Bundle, contents: dict[str, bytes]) -> set[str]:
+    """The server would otherwise accept their certificates until it has caught up.
+
+    Return the keys of the CAs that running members trust, if the directory has several.
+    """
     trusted = pem.parse_certificates(contents["ca.crt"], "ca.crt")
     if len({signing.public_key(ca) for ca in trusted}) == 1:
-        return
+        return set()
     revoked: set[str] = set()
+    expiries: set[datetime] = set()
     for member in source.members:
         with suppress(psycopg2.Error):
             session = Session(source.address(member) | source.credentials())
-            revoked |= revocation.revoked_keys(session)
-            session.connection.close()
+            with closing(session.connection):
+                revoked |= revocation.revoked_keys(session)
+                expiries |= {row["not_after"] for row in session.rows(CA_EXPIRIES)}
     if retired := [ca for ca in trusted if revocation.key_of(ca) in revoked]:
         warn(f"{source.directory} is outdated; leaving out the CA that the cluster has retired")
         lists = pem.blocks(contents["ca.crt"], rb"X509 CRL")
         kept = pem.encode([ca for ca in trusted if ca not in retired])
         contents["ca.crt"] = kept + b"".join(lists)
+    return {revocation.key_of(ca) for ca in trusted if pem.expiry(ca) in expiries}
 
 
-def warn_of_rotation(contents: dict[str, bytes]) -> None:
-    """A new member has no record of dropped CAs, and the others may not have told it."""
+def confirm_rotation(contents: dict[str, bytes], in_use: set[str], options: Namespace) -> None:
+    """A new member has no record of dropped CAs, and release 0.3 did not revoke them."""
     trusted = pem.parse_certificates(contents["ca.crt"], "ca.crt")
-    if len({signing.public_key(ca) for ca in trusted if ca.issuer == ca.subject}) > 1:
+    roots = {revocation.key_of(ca) for ca in trusted if ca.issuer == ca.subject}
+    if len(roots) > 1 and not roots <= in_use:
         warn(
             "this directory trusts several CAs, as during a rotation. If that has ended, the"
             " certificates of the old CA regain access.\nIn that case, repeat the command with"
             " the current certificate directory."
         )
+        if in_use:
+            confirm(options, "The member will trust a CA that no running member trusts.")
 
 
 def merge_installed(source: Bundle, bundle: Bundle, contents: dict[str, bytes]) -> Bundle:
@@ -372,13 +383,26 @@ def enroll(server: Server, bundle: Bundle, source: Bundle, options: Namespace) -
     if distrusted := [
         name for name, probe in enrollment.absent.items() if probe.cause is Cause.TLS
     ]:
-        warn(
+        problem = (
             f"this member does not trust the certificates of {', '.join(distrusted)}, or they do"
-            " not accept its own.\nIf they are initialized, it cannot connect to them."
-            f" {OUTDATED_DIRECTORY}"
+            " not accept its own"
         )
+        # Before a cluster exists, those can be servers that have yet to be adopted.
+        if waiting and bundle.cluster_id and not options.foreground:
+            raise StepRemains(problem, OUTDATED_DIRECTORY)
+        warn(f"{problem}.\nIf they are initialized, it cannot connect to them. {OUTDATED_DIRECTORY}")
     result = {"name": bundle.name, "ready": not waiting, "waiting_for": list(waiting)}
     report(options, result | {"data_directory": server.data}, f'member "{bundle.name}" {text}')
+
+
+def has_serving_member(source: Bundle) -> bool:
+    for member in source.members:
+        with suppress(psycopg2.Error):
+            session = Session(source.address(member) | source.credentials())
+            with closing(session.connection):
+                if session.is_serving():
+                    return True
+    return False
 
 
 def plan(
@@ -431,13 +455,17 @@ def run(options: Namespace) -> Exit:
     signing.check_member_bundle(source)
     # Read the bundle now: it may be unreadable once we are the server's owner.
     contents = {name: (source.directory / name).read_bytes() for name in MEMBER_FILES}
-    drop_retired_authorities(source, contents)
+    authorities_in_use = drop_retired_authorities(source, contents)
     if options.dry_run:
         return dry_run(source, contents, options)
     if options.pgdata and not options.foreground:
         check_shell_safe(options.pgdata.resolve())
     server = creation.open_server(
-        options.pgdata, options.bindir, source.member.port, partial(confirm, options)
+        options.pgdata,
+        options.bindir,
+        source.member.port,
+        partial(confirm, options),
+        partial(has_serving_member, source),
     )
     major_upgrade.prepare(server, source.name, options.upgraded_from)
     bundle, files = plan(server, source, contents, options)
@@ -447,7 +475,7 @@ def run(options: Namespace) -> Exit:
     if is_repeat:
         files = confirm_trust(bundle.directory, contents, options) | files
     else:
-        warn_of_rotation(contents)
+        confirm_rotation(contents, authorities_in_use, options)
     if not is_repeat and not creation.is_new(server):
         confirm_adoption(server, bundle, options)
     if is_repeat and not options.foreground and (names := restart_reasons(server, files)):

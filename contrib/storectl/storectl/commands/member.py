@@ -145,7 +145,8 @@ class Change:
     def compare_grants(self, target: Session | None) -> None:
         """Without a target, "storectl init" does this later."""
         if target:
-            access.warn_of_drift(self.session, self.members()[0].values())
+            others = self.members()[0].values()
+            access.check_drift(self.session, others, partial(confirm, self.options))
 
     def check_roles(self, target: Session | None) -> None:
         """Ask now, so that a refusal leaves everything as it was."""

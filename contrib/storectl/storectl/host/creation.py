@@ -174,10 +174,14 @@ def open_debian(version: str, name: str) -> Server:
     return DebianServer(bindir, directory)
 
 
-def replace_lost_data(cluster: DebianCluster, confirm: Callable[[str], None]) -> None:
-    """After the loss of its disk, a cluster still has its configuration in /etc."""
-    directory = debian_configuration_root() / cluster.version / cluster.name
-    if configuration.included_file(directory) is None:
+def replace_lost_data(
+    cluster: DebianCluster, confirm: Callable[[str], None], others_serve: Callable[[], bool]
+) -> None:
+    """After the loss of its disk, a cluster still has its configuration in /etc.
+
+    A member can get its data back from the others.  Without them, it could found an empty store.
+    """
+    if configuration.included_file(cluster.directory) is None or not others_serve():
         confirm(
             f"The server {cluster.version}/{cluster.name} has no data in {cluster.data}; its volume"
             " may not be mounted. An empty server will be created there."
@@ -188,7 +192,11 @@ def replace_lost_data(cluster: DebianCluster, confirm: Callable[[str], None]) ->
 
 
 def open_server(
-    data: Path | None, bindir: Path | None, port: int, confirm: Callable[[str], None]
+    data: Path | None,
+    bindir: Path | None,
+    port: int,
+    confirm: Callable[[str], None],
+    others_serve: Callable[[], bool],
 ) -> Server:
     """Open a data directory or, without one, the Debian cluster on a port; create it if needed."""
     data = data and data.resolve()
@@ -204,7 +212,7 @@ def open_server(
         if cluster.data.resolve() == data or (data is None and cluster.port == str(port)):
             refuse_upgrade_source(cluster.data, f"pg_ctlcluster {version} {name} start")
             if not (cluster.data / "PG_VERSION").exists():
-                replace_lost_data(cluster, confirm)
+                replace_lost_data(cluster, confirm, others_serve)
             return open_debian(version, name)
     if data is not None:
         return open_directory(data, bindir)

@@ -98,18 +98,23 @@ def empty_directory(directory: Path) -> None:
             path.unlink()
 
 
-def set_configuration_aside(directory: Path) -> None:
+def set_configuration_aside(directory: Path, data: Path) -> None:
     """We cannot tell whether these files were edited."""
-    if names := names_in(directory) & {*CONFIGURATION_FILES, *FILES_OF_DEBIAN}:
+    moved = names_in(directory) & {*CONFIGURATION_FILES, *FILES_OF_DEBIAN}
+    copied = names_in(data) & {*CONFIGURATION_FILES, "postgresql.auto.conf"}
+    if moved or copied:
         target = Path(mkdtemp(prefix="unfinished-", dir=directory))
         progress(f"moving its configuration to {target}")
-        for name in names:
+        for name in moved:
             (directory / name).rename(target / name)
+        for name in copied - moved:
+            shutil.copy(data / name, target, follow_symlinks=False)
+        execute("sync", "--file-system", target)
 
 
 def remove(directory: Path, data: Path) -> None:
     progress(f"removing the unfinished server in {data}")
-    set_configuration_aside(directory)
+    set_configuration_aside(directory, data)
     empty_directory(data / "pg_wal")  # a link, if createcluster.conf sets waldir
     # Without template0, has_objects() would take this database for a user's.
     with suppress(FileNotFoundError):
