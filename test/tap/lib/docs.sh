@@ -102,6 +102,39 @@ destroy()
 	done
 }
 
+# overwrite NAME RELATION BLOCK: restart a member with garbage at the end of that page.
+overwrite()
+{
+	local file
+
+	file=$(psql -XAtq -h "$HOME/$1" -c "SELECT store.barrier()" -c CHECKPOINT \
+		-c "SELECT pg_relation_filepath('$2')" | tail -n 1)
+	pg_ctl -D "$HOME/$1" -s stop
+	printf garbage | dd of="$HOME/$1/$file" bs=1 seek=$(($3 * 8192 + 8000)) conv=notrunc status=none
+	pg_ctl -D "$HOME/$1" -l "$HOME/$1.log" -s start
+}
+
+# Give each of these members a spec of its own in the Namespace "shop", as bad memory might, and
+# then let all members change that object.
+diverge()
+{
+	local name
+
+	for name; do
+		psql -Xq -h "$HOME/$name" -c 'SELECT store.barrier()' -c 'SET allow_system_table_mods = on' \
+			-c "UPDATE store.resources SET object = object || '{\"spec\": {\"on\": \"$name\"}}'
+				WHERE kind = 'Namespace'"
+	done
+	psql -Xq -c "SELECT store.patch('Namespace', 'shop',
+		jsonb_build_object('metadata', jsonb_build_object('labels', jsonb_build_object('of', '$1'))))"
+}
+
+# has_problem NAME CODE
+has_problem()
+{
+	says_yes "$HOME/$1" "SELECT '$2' IN (SELECT code FROM store.problems)"
+}
+
 # The documents assume one machine per member.  Here, each member gets the test's port, a
 # loopback address and a private data directory, so that no server of the system is adopted.
 declare -A moved_to
