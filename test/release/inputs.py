@@ -43,8 +43,10 @@ INDIRECT = {
     r"debian/|dpkg-buildpackage|META\.json": ("debian/*", "META.json", "LICENSE"),
 }
 
+FIXES = "test/release/fixes.txt"
+
 # Saving results, adding a mutant or changing the order of tests must discard nothing.
-IGNORED = ("test/release/saved/*", "test/mutants/*.txt", "test/tap/lists.mk")
+IGNORED = ("test/release/saved/*", "test/mutants/*.txt", "test/tap/lists.mk", FIXES)
 
 SCRIPT_SUFFIXES = ("", ".pl", ".pm", ".py", ".sh", ".sql")
 COMMENT = re.compile(r"^[ \t]*#.*|^=[a-z](?s:.*?)^=cut", re.MULTILINE)
@@ -61,6 +63,10 @@ class Inputs:
     text: str = ""
 
 
+def file_hash(content: bytes, *, is_executable: bool) -> str:
+    return f"{hashlib.sha256(content).hexdigest()} {is_executable}"
+
+
 class Checkout:
     def __init__(self, paths: Iterable[str]) -> None:
         self.hashes: dict[str, str] = {}
@@ -75,7 +81,7 @@ class Checkout:
     def read(self, path: str) -> None:
         file = Path(path)
         content = file.read_bytes()
-        self.hashes[path] = f"{hashlib.sha256(content).hexdigest()} {os.access(file, os.X_OK)}"
+        self.hashes[path] = file_hash(content, is_executable=os.access(file, os.X_OK))
         is_script = file.suffix in SCRIPT_SUFFIXES
         self.code[path] = COMMENT.sub("", content.decode(errors="replace")) if is_script else ""
         if path.startswith("test/") or file.suffix == ".md":
@@ -119,6 +125,10 @@ class Checkout:
         uses_tools = any(MENTIONS_TOOLS.search(self.code[path]) for path in test)
         return Inputs(test | self.files(*SERVER, *(TOOLS if uses_tools else ())))
 
-    def digest(self, files: Iterable[str], *texts: str) -> str:
-        contents = [f"{path} {self.hashes.get(path)}" for path in sorted(files)]
+    def digest(
+        self, files: Iterable[str], *texts: str, earlier: dict[str, str | None] | None = None
+    ) -> str:
+        """The hashes in earlier replace the current ones, and None stands for no file."""
+        hashes = self.hashes | earlier if earlier else self.hashes
+        contents = [f"{path} {hashes[path]}" for path in sorted(files) if hashes.get(path)]
         return hashlib.sha256("\0".join([*contents, *texts]).encode()).hexdigest()[:12]

@@ -16,6 +16,7 @@ from pathlib import Path
 
 import processes
 import running
+from fixes import Fix, check_patterns, earlier_hashes, read_fixes
 from inputs import Checkout
 from results import SAVED, Results
 from running import NOT_RUN, PASSED, Job, Part, output_of
@@ -61,10 +62,17 @@ def unlisted_files(checkout: Checkout, parts: dict[str, Part]) -> frozenset[str]
     return checkout.files("*").difference(checkout.files(*UNRELATED), *used)
 
 
-def keys_of(part: Part, checkout: Checkout, unlisted: frozenset[str]) -> dict[str, str]:
+def keys_of(
+    name: str, part: Part, checkout: Checkout, unlisted: frozenset[str], fixes: list[Fix]
+) -> dict[str, str]:
     definition = f"{part.command} {part.seed} {part.min_tests}"
+    suite = name.partition(".")[0]
     return {
-        check: checkout.digest(inputs.files | unlisted, definition, check, inputs.text)
+        check: checkout.digest(
+            inputs.files | unlisted,
+            *(definition, check, inputs.text),
+            earlier=earlier_hashes(fixes, checkout.hashes, suite, f"{suite}:{check}"),
+        )
         for check, inputs in part.checks.items()
     }
 
@@ -165,7 +173,12 @@ def main() -> int:
         return 0
     if unlisted := unlisted_files(checkout, parts):
         print(f"Every result depends on these unlisted files: {' '.join(sorted(unlisted))}")
-    keys = {name: keys_of(part, checkout, unlisted) for name, part in parts.items()}
+    fixes = read_fixes()
+    checks = (f"{n.partition('.')[0]}:{check}" for n in parts for check in parts[n].checks)
+    check_patterns(fixes, {*plan, *checks})
+    for fix in fixes:
+        print(f"The fix {fix.commit} repeats only {' '.join(fix.affected)}")
+    keys = {name: keys_of(name, part, checkout, unlisted, fixes) for name, part in parts.items()}
     results = Results(Path(os.environ["STORE_CACHE"], "release-check"), keys)
     if options.save:
         results.save()

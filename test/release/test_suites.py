@@ -28,7 +28,7 @@ def keys() -> set[tuple[str, str, str]]:
     return {
         (name.partition(".")[0], check, key)
         for name, part in parts.items()
-        for check, key in keys_of(part, CHECKOUT, unlisted).items()
+        for check, key in keys_of(name, part, CHECKOUT, unlisted, []).items()
     }
 
 

@@ -283,4 +283,26 @@ define(qq{a=[good("a1", "$daemon; cat ~/pid >~/leaked")]});
 check();
 is(kill('KILL', shell('cat ~/leaked') + 0), 0, 'no daemon outlives a part that passes');
 
+# A fix repeats only what its line names.
+shell('mkdir -p src; echo 1 >src/a.c; echo 1 >own');
+define(map { "$_=[good('$_', checks={'whole': Inputs(checkout.files('src/*', 'own'))})]" } qw(f g));
+check();
+ran();
+
+sub rerun_after_fix
+{
+	my ($change, $affected) = @_;
+
+	shell($change);
+	commit();
+	return rerun_after("echo \$(git rev-parse HEAD) '$affected # why' >>test/release/fixes.txt");
+}
+is(rerun_after_fix('echo 2 >src/a.c; touch src/new.c', 'f'), 'f', 'a fix repeats what it affects');
+is(rerun_after_fix('echo 3 >src/a.c', 'g:wh*'), 'g', 'so does a second one in that file');
+like(check(), qr/^The fix \w+ repeats only f$/m, 'the table names the fixes');
+is(rerun_after_fix('echo 2 >own', 'f'), 'f g', 'a changed test is repeated all the same');
+is(rerun_after('echo 4 >src/a.c'), 'f g', 'and so is everything after an unlisted change');
+rerun_after_fix('echo 5 >src/a.c', 'typo');
+like(check(), qr/"typo" of \w+ matches no suite or check.*^exit 1/ms, 'a mistyped pattern');
+
 done_testing();
