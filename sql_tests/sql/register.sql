@@ -216,6 +216,11 @@ SELECT op, object #> '{metadata,labels}' AS labels
 FROM store.put(pg_temp.boat('f', '{"length": 3}'));
 SELECT r.* FROM (VALUES ('{"length": 2}'::jsonb), ('{"length": 4, "name": "Titanic"}')) AS v(spec),
 	tests.refusal(format('SELECT store.put(%L)', pg_temp.boat('f', spec))) AS r;
+-- another version does not get around it
+SELECT * FROM tests.refusal(format('SELECT store.put(%L)',
+	pg_temp.boat('g', '{}') || '{"apiVersion": "harbour.example.com/v9"}'));
+SELECT op FROM store.put(pg_temp.boat('g', '{}') || '{"apiVersion": "lake.example.com/v9"}');
+SELECT op FROM store.delete('Boat', 'g', 'harbour', 'lake.example.com/v9');
 -- of a kind of Kubernetes, too; it may write what it likes
 CREATE FUNCTION harbour.quota(object jsonb) RETURNS jsonb LANGUAGE sql AS $$
 	SELECT CASE WHEN object ? 'data' THEN object - 'data' || '{"immutable": true}' END

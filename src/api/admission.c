@@ -81,7 +81,8 @@ admission_is_wanted(const ResourceKey *key)
 {
 	const KindRules *rules = definition_find(key);
 
-	return rules->definition != NULL || rules->function != NULL || kind_needs_definition(key->kind);
+	return rules->definition != NULL || rules->function != NULL ||
+		rules->admitted_version != NULL || kind_needs_definition(key->kind);
 }
 
 /* ------------------------------------------------------------------------
@@ -216,13 +217,24 @@ conform(const KindRules *rules, Jsonb *stored)
 	return openapi_complete(rules->schema, stored, stored, &ignored);
 }
 
-/* Check a kind like "postgresql".  A backup may list its objects before its definition. */
+/*
+ * Refuse a new object of a kind like "postgresql" without a definition, or of a version that
+ * would evade the kind's function.  A backup may list its objects before their rules.
+ */
 static void
 check_kind(const KindRules *rules, const Command *command, Jsonb *stored)
 {
-	if (!kind_needs_definition(command->key.kind))
+	if (stored != NULL || command->reason == REASON_IMPORT)
 		return;
-	if (rules->definition == NULL && stored == NULL && command->reason != REASON_IMPORT)
+	if (rules->admitted_version != NULL)
+		ereport(ERROR,
+				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
+				 errmsg("kind \"%s\" of %s is not registered", command->key.kind,
+						key_api_version(&command->key)),
+				 errdetail("The kind has an admission function in %s, which this version would bypass.",
+						   rules->admitted_version),
+				 errhint("Use that apiVersion, or have an administrator register this one.")));
+	if (rules->definition == NULL && kind_needs_definition(command->key.kind))
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("kind \"%s\" of %s is not registered", command->key.kind,

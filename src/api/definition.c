@@ -113,6 +113,27 @@ admission_key(const ResourceKey *key, ResourceKey *of_admission)
 	of_admission->name = schema_name(key);
 }
 
+/* Return an apiVersion in which the kind has an admission function, or NULL. */
+static char *
+find_admitted_version(const ResourceKey *key)
+{
+	ResourceKey place;
+	ListCell   *cell;
+
+	admission_key(key, &place);
+	foreach(cell, api_stored_kind(&place))
+	{
+		JsonbContainer *spec = member_object(&((Jsonb *) lfirst(cell))->root, "spec");
+		char	   *api_version = member_text(spec, "apiVersion");
+		char	   *slash = api_version != NULL ? strchr(api_version, '/') : NULL;
+
+		if (api_version != NULL && member_is(spec, "kind", key->kind) &&
+			strcmp(slash ? pnstrdup(api_version, slash - api_version) : "", key->api_group) == 0)
+			return api_version;
+	}
+	return NULL;
+}
+
 static void
 load_rules(KindRules *rules, const ResourceKey *key)
 {
@@ -123,15 +144,16 @@ load_rules(KindRules *rules, const ResourceKey *key)
 
 	admission_key(key, &place);
 	rules->function = spec_text(api_stored(&place), "function");
-	if (!schema_key(key, &place))
-		return;
-	definition.name = spec_text(api_stored(&place), "definition");
+	if (schema_key(key, &place))
+		definition.name = spec_text(api_stored(&place), "definition");
 	if (definition.name != NULL)
 		rules->definition = api_stored(&definition);
 	if (rules->definition != NULL)
 		read_version(rules, key->version);
 	if (rules->schema != NULL)
 		rules->defaults = openapi_defaults(rules->schema);
+	if (rules->definition == NULL && rules->function == NULL)
+		rules->admitted_version = find_admitted_version(key);
 }
 
 const KindRules *

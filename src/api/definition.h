@@ -24,6 +24,8 @@ typedef struct KindRules
 	bool		has_status;		/* as a subresource */
 	bool		is_cluster_scoped;
 	char	   *function;		/* or NULL */
+	char	   *admitted_version;	/* if this version has no rules: an apiVersion of the
+									 * kind that has a function, or NULL */
 } KindRules;
 
 /* Return the rules of a kind, empty if nothing is registered; valid in this transaction. */

@@ -184,6 +184,29 @@ api_stored(const ResourceKey *key)
 	return found ? DatumGetJsonbP(object) : NULL;
 }
 
+List *
+api_stored_kind(const ResourceKey *key)
+{
+	Relation	rel = open_resources();
+	Relation	index = open_key(rel);
+	List	   *objects = NIL;
+
+	if (index != NULL)
+	{
+		TupleTableSlot *slot = table_slot_create(rel, NULL);
+		IndexScanDesc scan = begin_scan(rel, index, key, N_KIND_KEYS);
+		bool		isnull;
+
+		while (checked_scan_next(scan, ForwardScanDirection, slot))
+			objects = lappend(objects,
+							  DatumGetJsonbPCopy(slot_getattr(slot, OBJECT_COLUMN, &isnull)));
+		end_scan(scan, slot);
+		index_close(index, NoLock);
+	}
+	table_close(rel, NoLock);
+	return objects;
+}
+
 bool
 api_stored_row(const ResourceKey *key, Row *row)
 {

@@ -35,6 +35,9 @@ extern Jsonb *api_stored(const ResourceKey *key);
 /* The same with all columns of store.resources; false if there is none. */
 extern bool api_stored_row(const ResourceKey *key, Row *row);
 
+/* Return all objects of the key's group, version and kind, past all policies. */
+extern List *api_stored_kind(const ResourceKey *key);
+
 /*
  * Do as api_lookup() for all objects of the key's group, version and kind, and of its
  * namespace if it has one, in the order of namespace and name: added to a store of rows that
