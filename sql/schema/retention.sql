@@ -47,7 +47,7 @@ CREATE OR REPLACE FUNCTION store.retain
 (
 	kind text,
 	duration interval,
-	max_size text DEFAULT '1GB',
+	max_size text DEFAULT NULL,
 	origin text DEFAULT NULL,
 	except_kinds text[] DEFAULT NULL
 )
@@ -64,9 +64,7 @@ DECLARE
 		sha256(convert_to(jsonb_build_array(kind, origin)::text, 'UTF8')), 'hex'), 32) END;
 	named text;
 BEGIN
-	IF max_size IS NULL THEN
-		RAISE 'argument "max_size" must not be null' USING ERRCODE = 'null_value_not_allowed';
-	ELSIF num_nonnulls(kind, origin, except_kinds) = 0 THEN
+	IF num_nonnulls(kind, origin, except_kinds) = 0 THEN
 		RAISE 'one of the arguments "kind", "origin" and "except_kinds" is required'
 			USING ERRCODE = 'null_value_not_allowed',
 			HINT = 'For all kinds, also pass "origin", or "except_kinds", which may be empty.';
@@ -96,6 +94,9 @@ BEGIN
 				HINT = 'Spell the kind as store.objects does, like ConfigMap.';
 		END IF;
 	END LOOP;
+	-- A default below the current limit would delete history.
+	bytes := coalesce(bytes, (store.get('HistoryRetention', rule, api_version => 'schema.store/v1')
+		#>> '{spec,maxBytes}')::bigint, pg_size_bytes('1GB'));
 	PERFORM store.put(jsonb_build_object('apiVersion', 'schema.store/v1',
 		'kind', 'HistoryRetention', 'metadata', jsonb_build_object('name', rule),
 		'spec', jsonb_strip_nulls(jsonb_build_object('seconds', seconds, 'maxBytes', bytes,

@@ -44,6 +44,12 @@ like(outcome($node, "SELECT store.retain($_)"), qr/\A22023/x, "invalid: $_")
   q{'Pod', '1 day', except_kinds => '{Lease}'}, q{NULL, '1 day', except_kinds => '{pods}'},
   q{NULL, '1 day', except_kinds => '{NULL}'};
 
+is( sql($node, q{SET ROLE operator; SELECT store.retain('Sized', '1 day', '10GB');
+		SELECT store.retain('Sized', '2 days'); RESET ROLE;
+		SELECT pg_size_pretty(max_bytes), duration FROM store.retention WHERE kind = 'Sized';
+		SELECT store.retain('Sized', NULL)}) =~ s/^\s+|\s+$//grx,
+	'10 GB|2 days', 'a new duration keeps the size limit');
+
 # Tenants
 sql($node, q{SELECT store.retain('Map', '1 day', '10kB'),
 	store.retain(NULL, '1 day', origin => '/green', except_kinds => '{Pod,Lease}'),
