@@ -110,8 +110,8 @@ class Recording(unittest.TestCase):
         storectl("record", "--remove", "--yes", "--origin=/test")
         self.assertIn("remain: /second", storectl("record", "--remove", "--origin=/test").output)
         self.assertEqual(self.sql("SELECT origin FROM store.retention"), "/second\n")
-        dsn = f"--dsn={local_store.start(settings.home())}"
-        self.assertRegex(storectl("history", dsn, "-A", "--since=1m").stdout, "of a removed mirror")
+        origins = "SELECT DISTINCT origin FROM store.key_history WHERE kind IS NOT NULL"
+        until(lambda: self.sql(origins) == "/second\n")
         self.assertIn("added", storectl("history", "--all").stdout)
         storectl("record", "--remove", "--yes")
         self.assertEqual((settings.recordings(), recording.process()), ([], None))
@@ -220,8 +220,11 @@ class Recording(unittest.TestCase):
         self.create("first")
         self.await_history("first")
         self.assertFalse((settings.home() / "store").exists())
+        self.assertIn("keeps the last hour", storectl("record", "--remove", status=5).output)
         storectl("record", "--remove", "--yes")
         self.assertEqual(settings.recordings(), [])
+        output = storectl("history", f"--dsn={dsn}", "-A", "--since=1m", "--origin=/prod").stdout
+        self.assertIn("of a removed mirror", output)
 
     def test_a_period_before_a_recording_in_an_older_store(self):
         put = """SELECT store.put('{"apiVersion": "v1", "kind": "A", "metadata": {"name": "a"}}')"""

@@ -30,6 +30,11 @@ from storectl.recording import local_store, settings
 from storectl.recording.settings import RULE, Recording
 
 DEFAULT_DURATION = "7 days"
+REMAINS = "the store has other uses, and keeps the last hour of this history, with any Secrets"
+SIZE_LIMIT = """
+    SELECT max_bytes::text FROM store.retention
+    WHERE kind IS NULL AND origin = %s AND duration IS NOT NULL
+"""
 MAX_SIZE = "4GB"
 SECRETS = {
     "none": "No values of Secrets are stored, so undo cannot restore a Secret or a Helm release.",
@@ -114,8 +119,9 @@ def retain(session: Session, origin: str, wanted: str | None) -> str:
     """Return for how long changes are kept.  An existing rule is replaced only on request."""
     try:
         if wanted or not session.value(RULE, origin):
+            size = session.value(SIZE_LIMIT, origin) or MAX_SIZE
             query = "SELECT store.retain(NULL, %s, max_size => %s, origin => %s)"
-            session.rows(query, wanted or DEFAULT_DURATION, MAX_SIZE, origin)
+            session.rows(query, wanted or DEFAULT_DURATION, size, origin)
         return str(session.value(RULE, origin))
     except psycopg2.errors.InsufficientPrivilege as error:
         warn(f"could not set how long the history is kept: {describe(error)}")
@@ -262,12 +268,14 @@ def remove(options: Namespace) -> Exit:
     recording, *others = found
     if others:
         raise CommandError("there are several recordings", "Use --origin.", Exit.USAGE)
-    confirm(options, f"This deletes the recording {recording.origin} with its history.")
+    text = f"This deletes the recording {recording.origin} with its history."
+    confirm(options, text if recording.is_local else f"{text} However, {REMAINS}.")
     recorder.stop(recording)
     if not recording.is_local or sum(each.is_local for each in settings.recordings()) > 1:
         recording.use_store(options)
         recorder.remove_copy(recording, connect(options))
-        warn("the store has other uses, and keeps the last hour of this history, with any Secrets")
+        if not recording.is_local:
+            warn(REMAINS)
         stop_idle_store()
     else:
         local_store.erase(settings.home())

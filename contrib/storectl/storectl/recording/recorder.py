@@ -176,12 +176,15 @@ def restart(recording: Recording, target: ApiTarget, *, relist: bool) -> Status:
 
 
 def remove_copy(recording: Recording, session: Session) -> None:
-    """A compaction would also discard the last hour of history, but that of all origins."""
+    """A purge discards the last hour of all origins.  In the local store, their rules keep it."""
     target = target_of(recording, session)
     if target.value:
         target.remove()
     try:
         if session.value(RULE, recording.origin):
             session.rows("SELECT store.retain(NULL, NULL, origin => %s)", recording.origin)
+        if recording.is_local:
+            session.rows("SET client_min_messages = error")  # there may be no Secret
+            session.rows("SELECT store.purge('Secret', %s)", recording.origin)
     except InsufficientPrivilege:
         warn("this role may not remove a retention rule, so the history that one keeps stays")
