@@ -253,12 +253,15 @@ fails([ 'certs', '-d', $certs, '--revoke', "$admin/client.crt" ], 1, qr/this[ ]s
 like((capture(curl("$certs/app", a => '/clients')))[1], qr/monitor[ ]grant/x,
 	'a client cannot list the others');
 
-sql(a => q{SELECT store.unrevoke_certificate(public_key) FROM store.revoked_certificates
-	WHERE reason ~ 'revoke app'});
-catch_up(@names);
-like((storectl('status'))[1], qr/revocation_missing/x, 'status notices a lost revocation');
-succeeds([qw(member sync --from a --yes)], 'member sync');
-is(put_key("$top/leaked_app", a => '/app/k', 1), $DENIED, 'repeats it');
+for my $command ([qw(member sync)], ['recover'])
+{
+	sql(a => q{SELECT store.unrevoke_certificate(public_key) FROM store.revoked_certificates
+		WHERE reason ~ 'revoke app'});
+	catch_up(@names);
+	like((storectl('status'))[1], qr/revocation_missing/x, 'status notices a lost revocation');
+	succeeds([ @$command, qw(--from a --yes) ], "@$command");
+	is(put_key("$top/leaked_app", a => '/app/k', 1), $DENIED, 'repeats it');
+}
 
 # A revocation does not lock out the users of other databases, and a superuser can suspend it.
 my $rules = slurp_file("$top/b/pg_hba.conf");

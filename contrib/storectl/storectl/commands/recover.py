@@ -21,6 +21,7 @@ from datetime import UTC, datetime, timedelta
 from functools import partial
 
 from storectl import arguments
+from storectl.access import replicated, revocation
 from storectl.cluster import access, member_list, operations, rebuilding, recording
 from storectl.cluster.member_state import state_of
 from storectl.cluster.operations import RecoveryRecord
@@ -285,6 +286,9 @@ def verify(chosen: Plan, found: Inventory, request: Request) -> dict[str, str]:
             hint = f'Rebuild it with "storectl member replace {row["member"]}".'
             raise CommandError(f'could not verify "{row["member"]}": {row["problem"]}', hint)
     recording.record(session, request.login.certs, is_new=True)
+    # The kept member may be older than a revocation.
+    if replicated.is_available(session):
+        revocation.repeat_recorded(session, request.login.bundle)
     for node in found.nodes:
         if chosen.given_up:
             operations.write(node.session, refounding=None, restore_arguments=None)
