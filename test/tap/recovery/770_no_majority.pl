@@ -57,6 +57,9 @@ refuses(\&identities, [ 'recover', @confirmed ], 1, qr/no majority.*--from/s, 'o
 refuses(\&identities, [ qw(member add node4=127.0.0.1:1), @confirmed ],
 	1, qr/no majority/, 'or a new member');
 
+like(succeeds([ qw(switchover node2), @login ], 'a switchover'), qr/"node2" is the leader/,
+	'is not refused for a problem of all members');
+
 my (undef, $codes, $repair) = await_code('divergence_undecided', @login);
 is("@$repair[0, -2, -1]", 'recover --from NAME', 'status advises a recovery');
 is("@$codes", 'divergence_undecided', 'and nothing else');

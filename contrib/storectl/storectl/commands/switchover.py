@@ -8,7 +8,7 @@ from argparse import ArgumentParser, Namespace
 
 from storectl import arguments
 from storectl.cluster.discovery import Node
-from storectl.cluster.member_state import state_of
+from storectl.cluster.member_state import UNDECIDED, MemberState, state_of
 from storectl.cluster.survey import Survey
 from storectl.database import Login
 from storectl.errors import CommandError, Exit
@@ -33,6 +33,12 @@ def reach(survey: Survey, entry: Node, name: str) -> Node:
     raise probe.error or CommandError(f"{name}: {probe.reason}", CHECK_HINT, Exit.UNAVAILABLE)
 
 
+def is_ready(state: MemberState) -> bool:
+    """All members have these problems, so they are no reason to keep the current leader."""
+    is_shared = state.problem(UNDECIDED, "cluster_disk_full") and not state.problem("disk_full")
+    return state.health != "CRITICAL" or bool(is_shared and state.is_voter)
+
+
 def run(options: Namespace) -> Exit:
     survey = Survey.take(Login.of(options), as_peer=True)
     entry = survey.entry()
@@ -40,7 +46,7 @@ def run(options: Namespace) -> Exit:
     survey.check_unfinished()
     if options.name is not None:
         state = reach(survey, entry, options.name).state
-        if state.health == "CRITICAL":
+        if not is_ready(state):
             message = f'member "{options.name}" is not ready: {state.message}'
             raise CommandError(message, CHECK_HINT, Exit.UNAVAILABLE)
 
@@ -53,7 +59,7 @@ def run(options: Namespace) -> Exit:
     state = state_of(leader)
     if (state.role, state.cluster_id) != ("leader", before.cluster_id):
         raise CommandError(f'member "{name}" did not stay the leader', CHECK_HINT)
-    if state.health == "CRITICAL":
+    if not is_ready(state):
         message = f'member "{name}" leads, but is not ready: {state.message}'
         raise CommandError(message, CHECK_HINT, Exit.UNAVAILABLE)
     result = {"leader": name, "previous": before.leader, "term": state.term}
