@@ -1,14 +1,17 @@
 """Plans of undelete and revert, for states that a real cluster does not stay in.  Run by 572."""
 
+import os
+import re
 import unittest
 from datetime import UTC, datetime
+from pathlib import Path
 from unittest.mock import Mock, patch
 
 from storectl.commands import revert, undelete
 from storectl.commands.revert import usable_state
 from storectl.errors import CommandError
 from storectl.kube.client import ApiError
-from storectl.undo import completeness, manifests
+from storectl.undo import completeness, manifests, options
 from storectl.undo.api_plan import ApiPlan
 from storectl.undo.cluster import Cluster, check_not_terminating
 from storectl.undo.options import open_cluster
@@ -103,6 +106,25 @@ class Secrets(unittest.TestCase):
         token = deleted("Secret", fields | {"type": "kubernetes.io/service-account-token"})
         self.assertEqual(planned(token), RESTORE)
         self.assertEqual(manifests.fresh(token.object)["metadata"], {"annotations": {"b": "kept"}})
+
+
+class NewerKubernetes(unittest.TestCase):
+    def warns(self, minor, mirrors):
+        cluster = Mock(client=Mock(get=lambda _: {"minor": minor}))
+        with patch.multiple(options, warn=Mock(), mirrored_kinds=lambda _: mirrors):
+            options.warn_of_newer_fields(Mock(), cluster, "/r")
+            return options.warn.called
+
+    def test_unknown_fields_are_announced(self):
+        known, newer = str(options.NEWEST_KUBERNETES), f"{options.NEWEST_KUBERNETES + 1}+"
+        mirror = {"/r": {("", "Pod")}}
+        found = [self.warns(newer, {}), self.warns(known, {}), self.warns(newer, mirror)]
+        self.assertEqual(found, [True, False, False])
+
+    def test_version_is_that_of_the_decoder(self):
+        types = Path(os.environ["TESTDIR"], "src/resource/kubernetes_types.inc").read_text()
+        newest = max(map(int, re.findall(r"k8s\.io/api@v0\.(\d+)", types)))
+        self.assertEqual(newest, options.NEWEST_KUBERNETES)
 
 
 class Redirection(unittest.TestCase):

@@ -89,6 +89,7 @@ def open_cluster(session: Session, change: Change, options: Namespace) -> Cluste
     cluster.writer.name = changes.UNDO_MANAGER + change.id
     if not options.other_cluster:
         cluster.choose_origins(session, [identity.origin], identity.namespace or identity.name)
+    shared.warn_of_newer_fields(session, cluster, identity.origin)
     return cluster
 
 

@@ -1,5 +1,6 @@
 """The options that undo, undelete and revert share, and the origin and cluster that they select."""
 
+import re
 from argparse import ArgumentParser, ArgumentTypeError, Namespace
 
 from storectl.database import Session
@@ -7,11 +8,14 @@ from storectl.errors import CommandError, Exit
 from storectl.history.subject import Target
 from storectl.kube import credentials
 from storectl.kube.client import Object
+from storectl.kube.objects import dig
 from storectl.manifest.printer import print_yaml, sort_keys
 from storectl.output import printable, warn
 from storectl.undo.cluster import Cluster
-from storectl.undo.selection import IS_TARGET, identity
+from storectl.undo.selection import IS_TARGET, identity, mirrored_kinds
 from storectl.undo.states import can_read
+
+NEWEST_KUBERNETES = 38  # the last minor version whose fields store.decode() knows
 
 
 def seconds(text: str) -> float:
@@ -81,7 +85,19 @@ def choose_origin(
     if len(origins) > 1:
         names = printable(", ".join(origins))
         raise CommandError(f"found {target} in several origins: {names}", "Use --origin.")
+    if cluster and origins:
+        warn_of_newer_fields(session, cluster, origins[0])
     return next(iter(origins), None)
+
+
+def warn_of_newer_fields(session: Session, cluster: Cluster, origin: str) -> None:
+    """An API server stores protobuf, whose unknown fields have no name.  A mirror stores JSON."""
+    minor = re.match(r"\d+", str(dig(cluster.client.get("/version"), "minor")))
+    if minor and int(minor[0]) > NEWEST_KUBERNETES and not mirrored_kinds(session).get(origin):
+        warn(
+            f"the store knows the fields of Kubernetes 1.{NEWEST_KUBERNETES}, but the cluster runs"
+            f" 1.{minor[0]}; newer fields of built-in kinds are not restored"
+        )
 
 
 def print_manifests(objects: list[Object]) -> None:
