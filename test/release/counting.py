@@ -49,5 +49,10 @@ def count_unittest(log: str) -> Counts:
     return Counts(max(tests - failed - skipped, 0), failed, skipped)
 
 
+def passed_files(log: str) -> list[str]:
+    """Read the lines of scripts/check.  They do not tell which file has skipped a test."""
+    return [] if count_totals(log).skipped else matches(r"^ +ok +\d+ s +(\S+)$", log)
+
+
 def caught_mutants(log: str) -> list[str]:
     return matches(r"^(\w+) +\S+ +caught ", log)

@@ -5,7 +5,15 @@ from collections.abc import Callable
 from pathlib import Path
 from zlib import crc32
 
-from counting import Counts, caught_mutants, count_prove, count_tap, count_totals, count_unittest
+from counting import (
+    Counts,
+    caught_mutants,
+    count_prove,
+    count_tap,
+    count_totals,
+    count_unittest,
+    passed_files,
+)
 from inputs import Checkout, Inputs
 from running import WHOLE, Part, output_of
 
@@ -61,9 +69,10 @@ def servers(checkout: Checkout) -> dict[str, list[Part]]:
             if test != REPACK_TEST or name == "assert":
                 shares[share_of(test, CLUSTER_PARTS)][test] = inputs[test]
         check = f"KEEP=1 scripts/check-servers {name}"
+        clusters = f"PARTS=^Clusters PROVE_TESTS='%s' {check}"
         plan[f"postgresql-{name}"] = [
             Part(f"PARTS=^SQL {check}", checks=sql, min_tests=n_sql_tests),
-            *(Part(f"PARTS=^Clusters PROVE_TESTS='%s' {check}", checks=share) for share in shares),
+            *(Part(clusters, checks=share, passed_checks=passed_files) for share in shares),
         ]
     return plan
 

@@ -7,6 +7,7 @@ from glob import glob
 from unittest.mock import patch
 
 import suites
+from counting import passed_files
 from release_check import keys_of, plan_of, read_checkout, select, unlisted_files
 from running import WHOLE, output_of
 
@@ -136,6 +137,11 @@ class Suites(unittest.TestCase):
         file, old, _ = MUTANTS[0]["edits"][0]
         with patch.dict(MUTANTS[0], edits=[[file, old, "other"]]):
             self.assertEqual(repeated_after(), {"mutants": {MUTANTS[0]["name"]}})
+
+    def test_files_pass_alone(self) -> None:
+        log = "    ok        9 s  a.pl\n    FAILED    2 s  b.pl\n    |   ok 1 s c.pl\n"
+        self.assertEqual(passed_files(f"{log}5 passed, 1 failed, 0 skipped"), ["a.pl"])
+        self.assertEqual(passed_files(f"{log}5 passed, 1 failed, 1 skipped"), [])
 
     def test_unrelated_change(self) -> None:
         self.assertEqual(repeated_after("test/fuzz/*.c", "bench/results/*.txt"), {})
