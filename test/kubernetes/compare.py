@@ -89,6 +89,7 @@ def documented_difference(write: Write, theirs: Result, ours: Result) -> str:
     only_ours = "" if theirs.error else ours.error
     undecodable = "unknown field" in only_theirs or "typed patch object" in only_theirs
     other_owners = both_accept and theirs.applied != ours.applied
+    writer_lost = any(path.startswith(write.manager) for path in theirs.applied - ours.applied)
     sent = json.dumps(write.content)
     differences = {
         "format int32 is enforced": "range of an int32" in only_ours,
@@ -103,7 +104,7 @@ def documented_difference(write: Write, theirs: Result, ours: Result) -> str:
             applies and other_owners and ("[]" in sent or "{}" in sent[1:])
         ),
         "a map entry is owned only through its fields": (
-            same_object and not applies and theirs.applied > ours.applied
+            same_object and theirs.applied > ours.applied and not (applies and writer_lost)
         ),
         "2.0 equals 2": (
             "2.0" in sent
