@@ -27,6 +27,7 @@ from storectl import arguments
 from storectl.access import replicated, revocation
 from storectl.bundle import DESCRIPTION, MEMBER_SYNTAX, NAME, Bundle, Member, check_host
 from storectl.cluster import client_list
+from storectl.cluster.discovery import Node
 from storectl.cluster.rotation_checks import RotationChecks
 from storectl.cluster.survey import Survey
 from storectl.database import Login, Session
@@ -171,6 +172,21 @@ def replace_admin(directory: Path, request: Request) -> None:
     issue(request)
 
 
+def check_quorum(node: Node, members: dict[str, Session], authority: Path, keys: list[str]) -> None:
+    """A member is cut off until it has its new key, which it gets only if this command ends."""
+    voters = [name for name, member in node.members.items() if member["role"] == "voter"]
+    cut_off = [name for name in voters if {*keys} & {*revocation.keys_in(authority / name)}]
+    if not cut_off or len(voters) == 1:
+        return
+    rest = [n for n in voters if n not in cut_off and n in members and members[n].is_serving()]
+    if 2 * len(rest) <= len(voters):
+        hint = 'First bring the other members back, with "storectl init" if they have new keys.'
+        if len(voters) == 2:
+            hint = f'First add a third member, or remove "{cut_off[0]}".'
+        message = f'without "{cut_off[0]}", the cluster would have no quorum; nothing was revoked'
+        raise CommandError(message, hint)
+
+
 def revoke(options: Namespace) -> Exit:
     name, authority = options.revoke, options.dir
     directory, request = authority / name, Request(authority, days=options.days)
@@ -189,7 +205,8 @@ def revoke(options: Namespace) -> Exit:
     node = node or survey.entry()
     session, reason = node.session, f'"storectl certs --revoke {name}"'[:1000]
     replicated.require(session, "--revoke")
-    others = [each for member, each in survey.members_of(node)[0].items() if member != name]
+    members, _ = survey.members_of(node)
+    others = [each for member, each in members.items() if member != name]
     if is_admin:
         replace_admin(directory, request)
         # The sessions above have the old key.
@@ -202,6 +219,7 @@ def revoke(options: Namespace) -> Exit:
     if is_named and (record := replicated.find_role(session, name)) and record["public_key"]:
         hint = f'Use "storectl tenant add {name} --new-key", or "storectl tenant delete {name}".'
         raise CommandError(f'role "{name}" accepts only this key', hint)
+    check_quorum(node, members, authority, keys)
     revocation.revoke(session, authority, keys, reason)
     replicated.settle(others)
     if is_admin:
