@@ -99,6 +99,12 @@ is(sql('a', $count), 3, 'the objects are back');
 sql('a', 'SELECT store.detach(cluster_id) FROM store.status');
 $table = sql('a', q{SELECT pg_relation_filepath('store.resources')});
 capture(qw(pg_ctl stop -D), "$top/$_") for qw(a b);
+overwrite("$top/a/$table", 'x' x 8192);
+start('a');
+fails([ @recover, qw(--yes --from a) ], 1, qr/could not read/, 'an unreadable page is refused');
+unlike(join('', capture(qw(storectl status), @recover[ 1, 2 ])),
+	qr/recovery_unfinished/, 'which leaves no recovery to finish');
+capture(qw(pg_ctl stop -D), "$top/a");
 overwrite("$top/a/$table", "\0" x 8192);
 start('a');
 fails([ @recover, qw(--yes --from a) ], 4, qr/WARNING.*may be missing or altered/s,

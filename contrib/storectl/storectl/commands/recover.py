@@ -20,6 +20,8 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from functools import partial
 
+import psycopg2
+
 from storectl import arguments
 from storectl.access import replicated, revocation
 from storectl.cluster import access, member_list, operations, rebuilding, recording
@@ -232,7 +234,13 @@ def execute(chosen: Plan, request: Request) -> None:
     if member_list.declared(source.session):
         member_list.declare(source.session, member_list.unparse(chosen.members))
     if chosen.founds:
-        found_cluster(source, request.timeout)
+        try:
+            found_cluster(source, request.timeout)
+        except psycopg2.InternalError:
+            # The source is too corrupt.  The records would stand in the way of a restore.
+            for node in [source, *chosen.rebuilt]:
+                operations.write(node.session, recovery=node.intent)
+            raise
     for node in chosen.rebuilt:
         access.check_role_clashes(node.session, access.export(source.session).rows, request.confirm)
         rebuilding.admit(source.session, node.session, request.timeout, discard=True)
