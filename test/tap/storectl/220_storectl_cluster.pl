@@ -271,6 +271,8 @@ my $drift = qr/copied from "[ab]", but differ on "[abc]" for: kube\n/;
 unlike((storectl(@admin, qw(member replace c)))[2], qr/warning/, 'equal grants cause no warning');
 sql('a', q{SELECT store.grant_keys('kube', 'write', '/app/')});
 sql('a', q{SELECT store.transfer_leadership('b')});
+like(succeeds([ @admin, qw(grant --list kube) ], 'the list'), qr{/app/ +local, only on a$}m,
+	'shows which member has the grant');
 fails([ @admin, qw(member replace c) ], 5, $drift, 'replace warns of drift before it asks');
 fails([ @admin, qw(member add), "c=$address{d}" ], 0, $drift, 'so does add');
 sql('c', 'DROP OWNED BY kube');

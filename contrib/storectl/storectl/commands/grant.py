@@ -399,8 +399,22 @@ def drop(options: Namespace) -> Exit:
     return members.conclude("dropped")
 
 
+def list_local(session: Session) -> list[tuple[Grant, str]]:
+    """Ask every member, because one that has missed a revocation still gives that access."""
+    survey = Survey.around(session)
+    sessions = survey.members_of(survey.entry())[0] or {"": session}
+    holders: dict[Grant, list[str]] = {}
+    for name, each in sorted(sessions.items()):
+        for grant in conversion.local_grants(each):
+            holders.setdefault(grant, []).append(name)
+    return [
+        (grant, "local" if len(names) == len(sessions) else f"local, only on {', '.join(names)}")
+        for grant, names in holders.items()
+    ]
+
+
 def show(options: Namespace) -> Exit:
-    """Only a superuser can see the local grants, which are those of one member."""
+    """Only a superuser can see the local grants."""
     session = connect(options)
     logins, found = {}, []
     if replicated.has_objects(session):
@@ -409,7 +423,7 @@ def show(options: Namespace) -> Exit:
         logins = {row["name"]: row["login"] for row in session.rows("TABLE store.roles")}
         found = [(grant, "replicated") for grant in replicated.grants(session)]
     if session.is_superuser() and session.version() not in ("0.1", "0.2"):
-        found += [(grant, "local") for grant in conversion.local_grants(session)]
+        found += list_local(session)
     found += [(Grant(name, ""), "") for name in logins.keys() - {grant.role for grant, _ in found}]
     rows = [
         {
