@@ -28,7 +28,7 @@ from storectl.cluster import (
     refounding,
     rotation_checks,
 )
-from storectl.cluster.diagnosis import KINDS, RUNBOOKS, Commands, Diagnosis
+from storectl.cluster.diagnosis import KINDS, MEMBER_RUNBOOKS, RUNBOOKS, Commands, Diagnosis
 from storectl.cluster.discovery import Discovery, Node, Probe
 from storectl.cluster.enrollment import Enrollment
 from storectl.cluster.member_list import Address
@@ -233,6 +233,11 @@ class Surveys(unittest.TestCase):
         for page, codes in RUNBOOKS.items():
             self.assertTrue((Path(__file__).parents[2] / "doc" / page).exists(), page)
             self.assertLessEqual(set(codes), known)
+        manual = Path(__file__).parents[2] / "doc"
+        for page, codes in MEMBER_RUNBOOKS.items():
+            self.assertTrue((manual / page).exists(), page)
+            for code in codes:
+                self.assertIn(f"| `{code}` |", (manual / "monitoring.md").read_text())
 
     def test_codes_are_documented(self):
         manual = (Path(__file__).parents[2] / "doc/troubleshooting.md").read_text()

@@ -75,6 +75,14 @@ RUNBOOKS = {
     "replace-member.md": ("extension_missing", "member_unreachable"),
     "restore.md": ("directory_of_other_cluster",),
 }
+# The same for problems that only a member reports.
+MEMBER_RUNBOOKS = {
+    "damage.md": DAMAGED,
+    "disk-space.md": ("cluster_disk_full", "disk_full", "disk_low"),
+    "divergence.md": ("member_diverged", "state_diverged"),
+    "long-transactions.md": ("vacuum_blocked",),
+    "tenants.md": ("quota_nearly_full",),
+}
 
 
 @dataclass(frozen=True)
@@ -527,13 +535,13 @@ class Diagnosis:
             return
         recorded, command = bundle.cluster_id, self.synchronization()
         if not bundle.accepts(self.cluster_id):
-            command = self.commands.here("member", "sync", "--from", name, "--new-cluster")
+            record = self.commands.here("member", "sync", "--from", name, "--new-cluster")
             message = f"{bundle.directory} is for cluster {recorded}, not {self.cluster_id}"
             advice = (
-                f"Do this only if cluster {recorded} is gone, and you will not restore a snapshot"
-                " of it. Otherwise start its members, or restore the snapshot."
+                f"Start the members of cluster {recorded}, or restore a snapshot of it. To go on"
+                f" without its data instead: {record}"
             )
-            yield Finding(name, "directory_of_other_cluster", message, command, advice=advice)
+            yield Finding(name, "directory_of_other_cluster", message, advice=advice)
         elif faults := self.faults_of(self.survey.listed):
             yield Finding(name, "directory_outdated", f"{bundle.directory} {faults}", command)
         else:

@@ -18,7 +18,14 @@ from psycopg2.extensions import parse_dsn
 
 from storectl import arguments
 from storectl.bundle import OUTDATED_DIRECTORY
-from storectl.cluster.diagnosis import PERMANENT, Commands, Diagnosis, Finding, Place
+from storectl.cluster.diagnosis import (
+    MEMBER_RUNBOOKS,
+    PERMANENT,
+    Commands,
+    Diagnosis,
+    Finding,
+    Place,
+)
 from storectl.cluster.ping import Cause
 from storectl.cluster.survey import Survey
 from storectl.database import Login, Row, Session, learn_cluster_id
@@ -149,8 +156,16 @@ def print_findings(findings: list[Finding]) -> None:
             progress("hint: First copy the directory there. Add -D if the server was set up so.")
         if advice:
             progress(printable(f"hint: {advice}"))
-    if pages := dict.fromkeys(finding.runbook for finding in findings):
-        progress(f"runbooks in the manual: {', '.join(pages)}")
+
+
+def print_runbooks(findings: list[Finding], rows: list[Row]) -> None:
+    codes = {code for row in rows for code in row["codes"]}
+    pages = [finding.runbook for finding in findings]
+    pages += [page for page, covered in MEMBER_RUNBOOKS.items() if codes & {*covered}]
+    if codes and not pages:
+        pages = ["monitoring.md"]  # explains each code
+    if pages:
+        progress(f"runbooks in the manual: {', '.join(dict.fromkeys(pages))}")
 
 
 def serves(survey: Survey) -> bool:
@@ -174,6 +189,7 @@ def run(options: Namespace) -> Exit:
     rows = [describe_place(place, survey, findings) for place in diagnosis.places]
     report(options, rows, Table().format([HEADER, *map(cells, rows)]))
     print_findings(findings)
+    print_runbooks(findings, rows)
     # The other commands work on files, and do not log in with this role.
     logs_in = any(f.command and not f.host and f.kind != "certificate" for f in findings)
     if logs_in and not survey.reference.session.is_superuser():
