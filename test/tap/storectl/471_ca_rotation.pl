@@ -176,8 +176,7 @@ fails([ @{ init('a', 'reissue') }, '--yes' ], 0, qr/warning: .*regain access/, '
 succeeds(init('a', 'certs'), 'the current directory drops it again');
 
 system_or_bail('sh', '-c', "pg_ctl -m immediate stop -D $top/c && rm -r $top/c");
-like(join(q{ }, capture('storectl', @{ init('c', 'before') })),
-	qr/^4 .*does not trust the certificates of a, b/s, 'an outdated new disk');
+fails(init('c', 'before'), 0, qr/does not trust the certificates of a, b/, 'an outdated new disk');
 system_or_bail('sh', '-c', "pg_ctl -m immediate stop -D $top/c && rm -r $top/c");
 fails(init('c', 'reissue'), 5, qr/old CA regain access.*no running member trusts/s,
 	'one from the middle of the rotation');

@@ -380,17 +380,14 @@ def enroll(server: Server, bundle: Bundle, source: Bundle, options: Namespace) -
         for name, probe in waiting.items():
             if probe.cause is not Cause.PORT_CLOSED:
                 progress(f"{name}: {probe.reason}")
-    if distrusted := [
-        name for name, probe in enrollment.absent.items() if probe.cause is Cause.TLS
-    ]:
-        problem = (
+    failed = {name: probe for name, probe in enrollment.absent.items() if not probe.expired}
+    if distrusted := [name for name, probe in failed.items() if probe.cause is Cause.TLS]:
+        # This is no failure, because those servers may have yet to be adopted.
+        warn(
             f"this member does not trust the certificates of {', '.join(distrusted)}, or they do"
-            " not accept its own"
+            " not accept its own.\nIf they are initialized, it cannot connect to them."
+            f" {OUTDATED_DIRECTORY}"
         )
-        # Before a cluster exists, those can be servers that have yet to be adopted.
-        if waiting and bundle.cluster_id and not options.foreground:
-            raise StepRemains(problem, OUTDATED_DIRECTORY)
-        warn(f"{problem}.\nIf they are initialized, it cannot connect to them. {OUTDATED_DIRECTORY}")
     result = {"name": bundle.name, "ready": not waiting, "waiting_for": list(waiting)}
     report(options, result | {"data_directory": server.data}, f'member "{bundle.name}" {text}')
 
