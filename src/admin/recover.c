@@ -188,7 +188,7 @@ check_restore(void *argument)
 		ereport(ERROR,
 				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 				 errmsg("cannot restore a snapshot on a node that has data"),
-				 errhint("Restore it into a new cluster.")));
+				 errhint("Restore it into a new cluster.  To reuse these machines, initialize all members with empty data directories.")));
 	check->revision = backup_file_check(check->path).revision;
 }
 
