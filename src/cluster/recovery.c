@@ -647,7 +647,7 @@ may_abandon(const QueuedRecord *record, const RecoverRequest *request,
 				   "the cluster has not lost quorum",
 				   update->leader != 0 ? psprintf("Member \"%s\" is the leader.", configuration_name(update->leader)) :
 				   psprintf("%u of %u voters are reachable.", n_reached, n_voters),
-				   "A cluster that reaches a majority of its voters recovers automatically.");
+				   "A cluster that reaches a majority of its voters recovers automatically.  If health reports other clusters at their addresses, use storectl recover.");
 	return false;
 }
 

@@ -104,16 +104,22 @@ put($first, 'restored');
 claim($first);
 is($cluster->status($first, 'state'), 'leader', 'a restored cluster does not yield');
 
-start_wiped();
-put($first, 'established');
-my $aged = aged($cluster->status($first, 'cluster_id'));
-$first->safe_psql('postgres', <<"SQL");
+sub start_established
+{
+	start_wiped();
+	put($first, 'established');
+	my $aged = aged($cluster->status($first, 'cluster_id'));
+
+	$first->safe_psql('postgres', <<"SQL");
 SET allow_system_table_mods = on;
 SET session_replication_role = replica;
 UPDATE store.raft_state SET cluster_id = '$aged';
 SQL
-$first->restart;
-put($first, 'an-hour-later');
+	$first->restart;
+	return put($first, 'an-hour-later');
+}
+
+start_established();
 claim($first);
 is($cluster->status($first, 'state'), 'leader', 'nor does a cluster that is an hour old');
 $_->start for @others;
@@ -141,5 +147,12 @@ start_wiped();
 ok( $first->poll_query_until('postgres',
 		"SELECT cluster_id = '$cluster_id' AND state = 'follower' FROM store.status"),
 	'a recovered cluster claims a member that it has not rebuilt');
+
+$others[0]->stop;
+start_established();
+$others[0]->start;
+StoreCluster::has_problem($others[0], 'second_cluster', "a stranger is at the other's address");
+like((StoreCluster::sqlstate($others[0], $recover))[1],
+	qr/use storectl recover/, 'a restarted survivor, which must not send, names the way out');
 
 done_testing();
