@@ -293,5 +293,6 @@ StoreCluster::poll('the repeated revocation', sub {
 like(etcd('c', 'kube', qw(get /app/k)), qr/permission denied/, 'which reaches the new member');
 sql('b', q{ALTER ROLE "it's me" PASSWORD 'other'});
 fails([ @admin, qw(member replace c) ], 5, qr/differ on "." for: it's me\n/, 'a missed password');
+fails([ @admin, qw(member add), "c=$address{d}" ], 0, qr/for: it's me\n/, 'which may be the same');
 
 done_testing();

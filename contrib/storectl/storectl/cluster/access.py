@@ -62,6 +62,7 @@ ACCESS = """
     SELECT name, value FROM store.member_config WHERE kind IN ('role', 'grant', 'key grant')
     UNION ALL SELECT rolname, verifier FROM store_internal.granted_roles WHERE verifier IS NOT NULL
 """
+VERIFIERS = ("SCRAM-SHA-256$", "md5")
 GRANTED_OBJECT = re.compile(r"^GRANT \w+ ON \w+ (.*?) TO .*", re.S)
 
 
@@ -110,7 +111,7 @@ def check_role_clashes(target: Session, wanted: list[Row], confirm: Callable[[st
 
 
 def warn_of_drift(source: Session, others: Iterable[Session]) -> bool:
-    """Tell whether the source has access that another member lacks, and may have revoked."""
+    """Tell whether the source has a grant that another member lacks, and may have revoked."""
 
     def grants(session: Session) -> set[tuple[str, str]]:
         return {(row["name"], row["value"]) for row in session.rows(ACCESS)}
@@ -119,7 +120,8 @@ def warn_of_drift(source: Session, others: Iterable[Session]) -> bool:
     for other in others:
         try:
             if other.cluster_id() and (differing := (own := grants(source)) ^ grants(other)):
-                has_more |= not own.isdisjoint(differing)
+                # Equal passwords that were set separately have different hashes too.
+                has_more |= any(not value.startswith(VERIFIERS) for _, value in own & differing)
                 roles = ", ".join(sorted({name for name, _ in differing}))
                 warn(
                     f'grants and password hashes are copied from "{state_of(source).name}",'

@@ -2,12 +2,13 @@
 
 import re
 from argparse import ArgumentParser, ArgumentTypeError, Namespace
+from contextlib import suppress
 
 from storectl.database import Session
 from storectl.errors import CommandError, Exit
 from storectl.history.subject import Target
 from storectl.kube import credentials
-from storectl.kube.client import Object
+from storectl.kube.client import ApiError, Object
 from storectl.kube.objects import dig
 from storectl.manifest.printer import print_yaml, sort_keys
 from storectl.output import printable, warn
@@ -92,7 +93,9 @@ def choose_origin(
 
 def warn_of_newer_fields(session: Session, cluster: Cluster, origin: str) -> None:
     """An API server stores protobuf, whose unknown fields have no name.  A mirror stores JSON."""
-    minor = re.match(r"\d+", str(dig(cluster.client.get("/version"), "minor")))
+    minor = None
+    with suppress(ApiError):  # a proxy may forbid this
+        minor = re.match(r"\d+", str(dig(cluster.client.get("/version"), "minor")))
     if minor and int(minor[0]) > NEWEST_KUBERNETES and not mirrored_kinds(session).get(origin):
         warn(
             f"the store knows the fields of Kubernetes 1.{NEWEST_KUBERNETES}, but the cluster runs"
