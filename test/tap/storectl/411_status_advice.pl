@@ -46,7 +46,8 @@ for my $name (@names)
 	sql($name, $_) for q{ALTER SYSTEM SET lc_messages = 'de_DE.UTF-8'}, 'SELECT pg_reload_conf()';
 	await($name, q{SELECT current_setting('lc_messages') ^@ 'de'});
 }
-like(sql('b', 'SELECT 1 / 0'), qr/FEHLER/, 'the servers answer in German');
+my $word = (capture(qw(pg_config --configure)))[1] =~ /--enable-nls/ ? 'FEHLER' : 'ERROR';
+like(sql('b', 'SELECT 1 / 0'), qr/$word/, 'the servers answer in German, if they can');
 catch_up(@names);
 
 killed_after(q{remove_member\('c'}, qw(snapshot restore --yes), "$files/my backup",
