@@ -24,6 +24,7 @@ import os
 import re
 import sys
 from argparse import ArgumentParser, ArgumentTypeError, Namespace
+from collections import Counter
 from contextlib import closing, suppress
 from dataclasses import replace
 from datetime import datetime
@@ -60,7 +61,8 @@ from storectl.output import confirm, progress, report, wait_for, warn
 from storectl.pki import pem, signing
 
 IS_LOADED = "SELECT count(*) > 0 FROM pg_settings WHERE name = 'store.node_name'"
-# A peer cannot read the file.  Unlike a subject, a time has only one spelling.
+# A peer cannot read the file.  Subjects are often equal, and have several spellings.
+Expiries = Counter[datetime]
 CA_EXPIRIES = "SELECT not_after FROM store.certificates WHERE setting = 'ssl_ca_file'"
 # The command line overrides the files, and a restart keeps it.
 PENDING_SETTINGS = """
@@ -265,35 +267,38 @@ def confirm_trust(
     return {path: pem.encode(dropped)} if dropped else {}
 
 
-def drop_retired_authorities(source: Bundle, contents: dict[str, bytes]) -> set[str]:
+def drop_retired_authorities(source: Bundle, contents: dict[str, bytes]) -> list[Expiries]:
     """The server would otherwise accept their certificates until it has caught up.
 
-    Return the keys of the CAs that running members trust, if the directory has several.
+    Return the CAs that each running member trusts, if the directory has several.
     """
     trusted = pem.parse_certificates(contents["ca.crt"], "ca.crt")
     if len({signing.public_key(ca) for ca in trusted}) == 1:
-        return set()
+        return []
     revoked: set[str] = set()
-    expiries: set[datetime] = set()
+    in_use: list[Expiries] = []
     for member in source.members:
         with suppress(psycopg2.Error):
             session = Session(source.address(member) | source.credentials())
             with closing(session.connection):
                 revoked |= revocation.revoked_keys(session)
-                expiries |= {row["not_after"] for row in session.rows(CA_EXPIRIES)}
+                in_use.append(Counter(row["not_after"] for row in session.rows(CA_EXPIRIES)))
     if retired := [ca for ca in trusted if revocation.key_of(ca) in revoked]:
         warn(f"{source.directory} is outdated; leaving out the CA that the cluster has retired")
         lists = pem.blocks(contents["ca.crt"], rb"X509 CRL")
         kept = pem.encode([ca for ca in trusted if ca not in retired])
         contents["ca.crt"] = kept + b"".join(lists)
-    return {revocation.key_of(ca) for ca in trusted if pem.expiry(ca) in expiries}
+    return in_use
 
 
-def confirm_rotation(contents: dict[str, bytes], in_use: set[str], options: Namespace) -> None:
+def confirm_rotation(
+    contents: dict[str, bytes], in_use: list[Expiries], options: Namespace
+) -> None:
     """A new member has no record of dropped CAs, and release 0.3 did not revoke them."""
     trusted = pem.parse_certificates(contents["ca.crt"], "ca.crt")
-    roots = {revocation.key_of(ca) for ca in trusted if ca.issuer == ca.subject}
-    if len(roots) > 1 and not roots <= in_use:
+    roots = {signing.public_key(ca) for ca in trusted if ca.issuer == ca.subject}
+    own = Counter(map(pem.expiry, trusted))
+    if len(roots) > 1 and not any(own <= theirs for theirs in in_use):
         warn(
             "this directory trusts several CAs, as during a rotation. If that has ended, the"
             " certificates of the old CA regain access.\nIn that case, repeat the command with"
