@@ -158,6 +158,9 @@ $patroni{$primary}{run}->signal('KILL');
 stop($primary);
 wait_for_members('the other one is promoted when the primary is killed',
 	sub { $_[0] eq $standby }, 0);
+
+# Patroni takes the leader's key before it promotes the server.
+StoreCluster::poll('the promotion', sub { sql($standby, 'SELECT pg_is_in_recovery()') eq 'f' });
 is(sql($standby, 'INSERT INTO t VALUES (3); SELECT count(*) FROM t'), 3,
 	'with all that was written');
 start($primary);
