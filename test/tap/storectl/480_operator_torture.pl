@@ -13,6 +13,9 @@ my @python = ('/usr/bin/python3', '-B');
 my ($status, $out, $err) = capture(@python, "$top/test/operator/test_checks.py");
 is($status, 0, 'each rule rejects what breaks it') or diag($err);
 
+# Some builds of PostgreSQL, such as those of conda-forge, have no translations.
+my $build = (capture(qw(pg_config --configure)))[1];
+my @language = $build =~ /--enable-nls/ ? qw(--language de_DE) : ();
 my @SEQUENCES = (
 	[ 1, 'grow wipe_first' ],
 	[ 2, 'deploy returning_majority' ],
@@ -25,7 +28,7 @@ for (@SEQUENCES)
 		@python, "$top/test/operator/main.py",
 		'--preload' => "$top/build/operator_preload.so",
 		'--artifacts' => "$PostgreSQL::Test::Utils::log_path/operator",
-		'--language' => 'de_DE',
+		@language,
 		'--seed' => $seed,
 		'--episodes' => split(' ', $episodes));
 	diag("$out$err") if $status ne '0';
