@@ -287,6 +287,7 @@ StoreCluster::poll('a leads', sub {
 fails(init('c'), 5, qr/$drift.*will get access/s, 'init asks before it copies that grant');
 is(sql('c', q{SELECT count(*) FROM pg_roles WHERE rolname = 'kube'}), 0, 'and copies nothing');
 fails([ @{ init('c') }, '--yes' ], 0, $drift, 'unless that is confirmed');
+fails([ @admin, qw(member add), "c=$address{d}" ], 5, qr/will get access/, 'add asks too');
 StoreCluster::poll('the repeated revocation', sub {
 	sql('c', 'SELECT store.barrier()') =~ /^\d+$/ && (storectl(@grant, '--revoke'))[0] == 0;
 });

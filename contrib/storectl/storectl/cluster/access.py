@@ -62,6 +62,7 @@ ACCESS = """
     SELECT name, value FROM store.member_config WHERE kind IN ('role', 'grant', 'key grant')
     UNION ALL SELECT rolname, verifier FROM store_internal.granted_roles WHERE verifier IS NOT NULL
 """
+MORE_ACCESS = "The new member will get access that another member does not give."
 VERIFIERS = ("SCRAM-SHA-256$", "md5")
 GRANTED_OBJECT = re.compile(r"^GRANT \w+ ON \w+ (.*?) TO .*", re.S)
 
@@ -132,12 +133,6 @@ def warn_of_drift(source: Session, others: Iterable[Session]) -> bool:
         except psycopg2.Error as error:
             warn(f"could not compare the members' grants: {describe(error)}")
     return has_more
-
-
-def check_drift(source: Session, others: Iterable[Session], confirm: Callable[[str], None]) -> None:
-    """Only the operator knows which member is right."""
-    if warn_of_drift(source, others):
-        confirm("The new member will get access that another member does not give.")
 
 
 def keep_newer_features(

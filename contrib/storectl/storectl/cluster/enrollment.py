@@ -118,7 +118,8 @@ class Enrollment:
             self.warn_of_other_address(self.donor)
             progress("copying roles and grants from the cluster")
             wanted = access.export(self.donor)
-            access.check_drift(self.donor, self.voters, self.confirm)
+            if access.warn_of_drift(self.donor, self.voters):
+                self.confirm(access.MORE_ACCESS)
             foreign = [row for row in wanted.rows if row["name"] not in ROLES]
             access.check_role_clashes(session, foreign, self.confirm)
         with session.transaction():

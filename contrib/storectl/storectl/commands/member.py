@@ -142,11 +142,10 @@ class Change:
             hint = 'Start all members. If this lasts, run "storectl recover", and choose one.'
             raise CommandError("the members have different data, and no majority agrees", hint)
 
-    def compare_grants(self, target: Session | None) -> None:
+    def compare_grants(self, target: Session | None) -> bool:
         """Without a target, "storectl init" does this later."""
-        if target:
-            others = self.members()[0].values()
-            access.check_drift(self.session, others, partial(confirm, self.options))
+        others = self.members()[0].values() if target else []
+        return access.warn_of_drift(self.session, others)
 
     def check_roles(self, target: Session | None) -> None:
         """Ask now, so that a refusal leaves everything as it was."""
@@ -239,8 +238,10 @@ def add(options: Namespace) -> Exit:
         query = "SELECT EXISTS (TABLE store.resources) OR EXISTS (TABLE store.keys)"
         if len(target.members()) > 1 or target.value(query):
             raise CommandError("cannot join: that server has the data of another cluster", hint)
-    change.compare_grants(target)
+    has_more = change.compare_grants(target)
     change.check_roles(target)
+    if has_more:
+        confirm(options, access.MORE_ACCESS)
     change.record(member)
     return change.finish(target, rebuild=False)
 
