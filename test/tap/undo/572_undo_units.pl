@@ -9,7 +9,7 @@ use Test::More;
 my $top = $ENV{TESTDIR};
 local $ENV{PYTHONPATH} = "$top/contrib/storectl";
 
-for my $group (qw(Volumes Secrets Redirection Revert))
+for my $group (qw(Volumes Secrets NewerKubernetes Redirection Revert))
 {
 	my ($status, undef, $err) =
 	  capture('/usr/bin/python3', '-B', "$top/test/storectl/test_undo.py", $group);
