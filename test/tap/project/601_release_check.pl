@@ -97,7 +97,7 @@ sub daemon_pid
 
 mkdir "$home/$_" for qw(repository tmp);
 shell('git init -q; echo ignored >.gitignore');
-shell('tar -c --exclude=saved -C "$1" "${@:2}" | tar -x', $top,
+shell('tar -c --exclude=saved --exclude=fixes.txt -C "$1" "${@:2}" | tar -x', $top,
 	qw(scripts test/release test/operator/processes.py));
 
 # Named suites, resuming, and the source that results belong to.
