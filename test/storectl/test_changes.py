@@ -28,7 +28,12 @@ from storectl.undo.selection import Selection
 
 SEED = int(os.environ.get("SEED") or 1)
 START = datetime(2026, 3, 2, tzinfo=UTC)
-GROUPS = {"Deployment": "apps", "StatefulSet": "apps"}
+GROUPS = {
+    "CustomResourceDefinition": "apiextensions.k8s.io",
+    "Deployment": "apps",
+    "Gadget": "example.com",
+    "StatefulSet": "apps",
+}
 OF_RELEASE = {"meta.helm.sh/release-name": "r", "meta.helm.sh/release-namespace": "shop"}
 
 
@@ -104,6 +109,14 @@ class Grouping(unittest.TestCase):
             ids(edit(0, a, "x"), edit(0, b, "x"), edit(1, a, "x"), edit(1, c, "x")), "1133"
         )
         self.assertEqual(ids(edit(0, a, "kube-controller-manager")), "-")
+
+    def test_a_custom_resource_may_come_late_after_a_definition(self):
+        definition = edit(0, "CustomResourceDefinition//orders.example.com", "x")
+        late, later = edit(10, "Gadget/a", "x"), edit(20, "Gadget/b", "x")
+        self.assertEqual(ids(definition, late, edit(11, "ConfigMap/a", "x"), later), "1114")
+        self.assertEqual(ids(definition, edit(10, "ConfigMap/a", "x")), "12")
+        self.assertEqual(ids(definition, edit(10, "Gadget/a", "y")), "12")
+        self.assertEqual(ids(edit(0, "ConfigMap/a", "x"), late), "12")
 
     def test_taints(self):
         def removal(key):

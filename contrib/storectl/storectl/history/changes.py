@@ -8,6 +8,7 @@ first of these rules that applies:
 3. A Helm operation has the writes of its records, and those of the release's objects meanwhile.
 4. A creation belongs to the recent deletion of the same object.
 5. One manager's writes belong together until it pauses, or writes an object for the second time.
+   It may pause longer between a CustomResourceDefinition and a custom resource.
    A write without a manager joins one that is applying its object.  Otherwise such writes form
    chains too, if their objects share a namespace or a manager.
 
@@ -23,13 +24,14 @@ from storectl.history import diff, noise
 from storectl.history.writes import Identity, Position, Write
 from storectl.kube import gitops, helm, managed_fields
 from storectl.kube.objects import Object, dig, entries, text_at
-from storectl.manifest.kinds import DEFINITION
+from storectl.manifest.kinds import BUILTIN, DEFINITION
 
 PAUSE = timedelta(seconds=2)
 RECREATION_TIME = timedelta(minutes=1)
 # A mirror watches each kind separately, so it can record close writes in the wrong order.
 DISORDER = timedelta(seconds=1)
 # A change of a CustomResourceDefinition ends the watches of its kind, which then arrives late.
+# The API server must also rebuild its OpenAPI schema, which kubectl reads for a custom resource.
 DELAY = timedelta(seconds=15)
 MAX_DURATION = timedelta(hours=1)
 
@@ -134,6 +136,7 @@ class Change:
     manager: str = ""
     record: helm.Record | None = None  # the revision that a Helm operation makes or uninstalls
     is_unfinished: bool = False  # that operation has not ended
+    defined_at: datetime | None = None  # of its last write of a CustomResourceDefinition
 
     @property
     def id(self) -> str:
@@ -143,9 +146,14 @@ class Change:
         self.facts.append(fact)
         self.objects.add(fact.identity)
         self.manager = self.manager or fact.manager
+        if fact.identity[1:3] == DEFINITION and not fact.deletes:
+            self.defined_at = fact.at
 
     def continues(self, fact: Fact) -> bool:
-        return fact.at - self.facts[-1].at <= PAUSE and fact.identity not in self.objects
+        end = self.facts[-1].at + PAUSE
+        if self.defined_at and fact.identity.group not in BUILTIN:
+            end = max(end, self.defined_at + DELAY)
+        return fact.at <= end and fact.identity not in self.objects
 
 
 def format_id(position: Position) -> str:
