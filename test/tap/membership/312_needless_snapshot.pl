@@ -1,8 +1,9 @@
-# A member abandons a Raft snapshot once the log has brought it up to date.
+# A member abandons a Raft snapshot once the log has brought it up to date, or if it lacks events.
 
 use strict;
 use warnings;
 
+use Damage qw(set);
 use PostgreSQL::Test::Utils;
 use StoreCluster;
 use Test::More;
@@ -42,5 +43,22 @@ my $log = slurp_file($receiver->logfile, $offset);
 like($log, qr/Raft snapshot at index \d+ is no longer needed/, 'the snapshot is abandoned');
 unlike($log, qr/duplicate key|installed a Raft snapshot/, 'before it is installed');
 $cluster->is_same_everywhere('the members have the same state');
+
+# Both sources lose an event, and no check of their own finds that.
+sql($keeper, q{SELECT store.transfer_leadership('} . $leader->name . q{')});
+$receiver->stop;
+$cluster->outrun;
+my $lost = sql($leader, 'SELECT max(resource_version) - 1 FROM store.events_all');
+for my $source ($leader, $keeper)
+{
+	set($source, 'store.check_interval', 0);
+	sql($source, 'SELECT store.barrier(); SET allow_system_table_mods = on;'
+		  . " DELETE FROM store.events_all WHERE resource_version = $lost");
+}
+$offset = -s $receiver->logfile;
+$receiver->start;
+$receiver->wait_for_log(qr/snapshot is incomplete|installed a Raft snapshot/, $offset);
+unlike(slurp_file($receiver->logfile, $offset), qr/installed a Raft snapshot/,
+	'a history with a gap does not replace a complete one');
 
 done_testing();
