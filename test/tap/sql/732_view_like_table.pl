@@ -213,9 +213,22 @@ is(sum(map { $_->safe_psql('postgres', 'SELECT last_value FROM calls') } @nodes)
 $table->send_all(extended("DELETE FROM $VIEW") . extended('SELECT 1 / 0') . message('S', ''));
 is(outcome($table->answer), '22012', 'a pipeline fails after a write');
 is(run($table, "SELECT count(*) FROM $VIEW"), 'SELECT 1 21', 'and rolls that back');
+run($table, "DO \$\$ BEGIN DELETE FROM $VIEW; RAISE 'undone'; END \$\$");
+is(run($table, "SELECT count(*) FROM $VIEW"), 'SELECT 1 21', 'so does a function that fails');
 
 is(run($table, q{SELECT store_internal.lock_row('', 'v1', 'Secret', 'shop', 'key', 1)}),
 	'42501', 'a role cannot probe the version of an object that it may not read');
+
+# The Secret is newer than the transaction's snapshot.
+my $SECRET = q{item('key', 7) || '{"kind": "Secret"}'};
+run($table, 'BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT');
+$nodes[0]->safe_psql('postgres', "SELECT store.put($SECRET)");
+is(run($table, "DELETE FROM $VIEW WHERE kind = 'Secret' AND $N = 7"),
+	'DELETE 0', 'nor its content, through a serialization failure');
+run($table, 'ROLLBACK');
+is( run($table, "INSERT INTO $VIEW AS t (object) VALUES ($SECRET) ON CONFLICT $KEY"
+		  . ' DO UPDATE SET object = t.object WHERE t.object::text::integer = 0'),
+	'42501', 'or through the error of an upsert');
 
 my ($first, $second) = @sessions;
 for my $case ([ '', 23505 ], [ 'ON CONFLICT DO NOTHING', 40001 ])
