@@ -39,6 +39,13 @@ is( $new->safe_psql('postgres', q{SELECT DISTINCT grantee::regrole
 is($_->safe_psql('postgres', 'SET ROLE monitor; TABLE mine'), '', $_->name . ' finds no drift')
   for $old, $new;
 
+# A purge compacts the history before its last command, which the older member would not know.
+my $FLOOR = 'SELECT compacted_revision FROM store.status';
+my $floor = $new->safe_psql('postgres', $FLOOR);
+like(join(' ', StoreCluster::sqlstate($new, q{SELECT store.purge('Secret')})),
+	qr/\A0A000.*needs\ version\ 4/sx, 'a purge needs all members to be updated');
+is($new->safe_psql('postgres', $FLOOR), $floor, 'and has compacted nothing');
+
 $old->safe_psql('postgres', 'ALTER ROLE reader CONNECTION LIMIT 7');
 $_->reload for $old, $new;
 ok( $new->poll_query_until('postgres', 'SELECT code, members, objects FROM store.problems',
