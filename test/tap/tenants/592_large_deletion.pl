@@ -142,7 +142,8 @@ like(finish($waiting[0])->{message}, qr/lease \s not \s found/x,
 cmp_ok(finish($waiting[1])->{header}{revision}, '>', $revision, 'and none leaves it');
 
 fill('txn');
-$cluster->request($leader, 'kv/put', put_of('/guard', lease => 8));
+my $guarded =
+  $cluster->request($leader, 'kv/put', put_of('/guard', lease => 8))->{header}{revision};
 my $txn = { compare => [ { key => b64('/guard'), target => 'VERSION', version => 1 } ],
 	success => [ { request_delete_range => { prefix('txn') } } ],
 	failure => [ { request_delete_range => { key => b64('/green/3') } } ] };
@@ -150,8 +151,17 @@ my $txn = { compare => [ { key => b64('/guard'), target => 'VERSION', version =>
 $first = put('/green/2')->{header}{revision};
 @waiting = (begin('lease/revoke', { ID => 8 }),
 	begin('lock/lock', { name => b64('/txn/door'), lease => 9 }));
-await_sql("SELECT applied_index >= $first + 2 FROM store.status");
+my $restamp =
+  IPC::Run::start([ 'psql', $leader->connstr('postgres'), '-c', <<"SQL" ], '>', \$written);
+SELECT etcd('Migration/Restamp', ARRAY[varint(10) || varint(length(stamps)) || stamps])
+FROM (SELECT pb(1, '/guard') || pb(2, 1) || pb(3, $guarded) || pb(4, 2) || pb(5, $guarded))
+	AS s (stamps)
+SQL
+await_sql("SELECT applied_index >= $first + 3 FROM store.status");
+is(sql(q{SELECT version FROM store.keys WHERE key = '/guard'}),
+	1, 'a key that a deletion has compared is not restamped meanwhile');
 $holder->quit;
+$restamp->finish;
 $response = finish($deletion);
 is($response->{responses}[0]{response_delete_range}{deleted}, $KEYS, 'a transaction deletes');
 cmp_ok(finish($waiting[0])->{header}{revision}, '>', $response->{header}{revision},
