@@ -279,6 +279,18 @@ class Guards(unittest.TestCase):
                 creation.open_server(None, None, 5432, Mock(), Mock())
             self.assertEqual({path.name for path in Path(directory).iterdir()}, names)
 
+    def test_uninstall_does_not_choose_among_members(self):
+        root = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.enterContext(patch.dict(os.environ, PG_CLUSTER_CONF_ROOT=str(root)))
+        clusters = [server.DebianCluster("15", name, "1", root / "15" / name) for name in "ab"]
+        for cluster in clusters:
+            cluster.data.mkdir(parents=True)
+            for name in "PG_VERSION", configuration.SETTINGS_FILE:
+                (cluster.data / name).touch()
+        with patch.multiple(creation, debian_clusters=lambda: clusters, open_debian=Mock()):
+            with self.assertRaisesRegex(CommandError, "several members"):
+                creation.find_server(None, None, None)
+
     def test_member_of_another_cluster_is_not_reported_ready(self):
         own, donor = (
             Mock(**{"cluster_id.return_value": its})

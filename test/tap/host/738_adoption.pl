@@ -23,9 +23,9 @@ END
 
 sub sql
 {
-	my ($query) = @_;
-	my (undef, $out, $err) = capture(qw(psql -XAtq -d postgres -h), $top, '-p', $port,
-		'-c', 'SET synchronous_commit = local', '-c', $query);
+	my ($query, $database) = @_;
+	my (undef, $out, $err) = capture(qw(psql -XAtq -h), $top, '-p', $port,
+		'-d', $database // 'postgres', '-c', 'SET synchronous_commit = local', '-c', $query);
 
 	return "$out$err" =~ s/\n$//rx;
 }
@@ -64,6 +64,12 @@ END
 my @start = ('start', '-o', '-c max_connections=60');
 control(@start);
 
+my $untouched = files();
+my $preview = join '',
+  capture('storectl', @init, qw(--dry-run -c store.peer_options=password=hush));
+is_deeply(files(), $untouched, 'a dry run changes no file');
+like($preview, qr/\A0(?!.*hush).*set\ store.peer_options/sx, 'and shows no password');
+
 sql('CREATE ROLE store_admin LOGIN');
 refuses([@init], qr/role\ name\ store_admin/x);
 sql('ALTER ROLE store_admin RENAME TO mine; CREATE SCHEMA store; CREATE TABLE store.events ()');
@@ -99,7 +105,11 @@ rename "$top/gone", "$top/old" or die "rename: $!\n";
 
 sql('ALTER SYSTEM SET shared_preload_libraries = store, auto_explain');
 sql(q{ALTER ROLE store_admin PASSWORD 'mine now'});
+sql('CREATE TABLE store.notes AS SELECT 1', 'other');
+append_to_file("$data/postgresql.conf", "ssl_ca_file = '$data/store-certs/ca.crt'\n");
 succeeds([@uninstall], 'uninstall');
+is(sql('TABLE store.notes', 'other'), 1, "keeps a user's table in the store's schema");
+ok(-e "$data/store-certs/ca.crt", 'and certificates that a setting still uses');
 is(sql('SHOW shared_preload_libraries'), 'auto_explain', 'also undoes ALTER SYSTEM');
 is(sql(q{SELECT rolname FROM pg_roles WHERE rolname ~ '^store'}),
 	'store_admin', 'and keeps a role that the administrator uses');
