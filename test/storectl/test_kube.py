@@ -126,7 +126,8 @@ class IdentityProvider(Handler):
         form = dict(parse_qsl(self.rfile.read(int(self.headers["Content-Length"])).decode()))
         self.server.renewals.append((self.headers["Authorization"], form))
         self.server.token = id_token(2**40)
-        self.reply(200, {"id_token": self.server.token, "refresh_token": "next"})
+        status = 307 if self.path == "/moved" else 200
+        self.reply(status, {"id_token": self.server.token, "refresh_token": "next"})
 
 
 class Credentials(unittest.TestCase):
@@ -301,6 +302,11 @@ class Credentials(unittest.TestCase):
         self.assertRaisesRegex(CommandError, "does not use https", self.oidc_client, settings)
         del settings["idp-certificate-authority"]
         self.assertRaisesRegex(CommandError, "verify failed", self.oidc_client, settings)
+
+    def test_refresh_token_follows_no_redirect(self):
+        settings = self.serve_oidc(token_endpoint=f"{self.server.url}/moved")
+        self.assertRaisesRegex(CommandError, "307", self.oidc_client, settings)
+        self.assertEqual(len(self.server.renewals), 1)
 
     def test_plugin_runs_only_for_a_new_token(self):
         status = {"token": "%s", "expirationTimestamp": "2001-01-01T00:00:00Z"}
