@@ -265,6 +265,10 @@ class Damage(unittest.TestCase):
         self.assertEqual(self.advice_for("data_damaged", "repair_refused"), rebuild)
         self.assertEqual(self.advice_for("log_damaged", has_codes=False), rebuild)
 
+    def test_starting_member_is_not_rebuilt(self):
+        nodes = answer("a", leader="a", role="leader"), answer("b"), answer("c", phase="starting")
+        self.assertEqual(repairs(survey_of(*nodes)), {"member_starting": (None, ANY)})
+
     def test_recurring_damage_needs_other_hardware_first(self):
         command, advice = self.advice_for("data_damaged", "damage_recurs")["damage_recurs"]
         self.assertIsNone(command)
