@@ -89,7 +89,9 @@ class Recording(unittest.TestCase):
         self.cluster.kubectl("delete", "configmap", "first", "kube-root-ca.crt", "-n", self.name)
         output = storectl("history", status=4).output
         self.assertRegex(output, r"(?s)\A(?!.*second).*recording is stopped")
+        self.sql("SELECT store.retain(NULL, '7 days', '10GB', origin => '/test')")
         self.assertIn("30 days", storectl("record", "--origin=/test", "--keep=30d").stdout)
+        self.assertEqual(self.sql("SELECT max_bytes >> 30 FROM store.retention"), "10\n")
         self.await_history("second")
         changes = json.loads(storectl("history", "--json").stdout)["changes"]
         late = next(each["change"] for each in changes if each["action"] == "deleted")
