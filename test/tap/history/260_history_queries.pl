@@ -59,7 +59,7 @@ sub random_write
 	return "store.delete(kind, name, namespace) FROM store.resources WHERE name = '$name'";
 }
 
-my $LIST = q{coalesce(jsonb_agg(o ORDER BY origin, kind, name), '[]')};
+my $LIST = q{coalesce(jsonb_agg(o ORDER BY origin, kind, namespace, name), '[]')};
 
 sql('CREATE TABLE moments (step serial, at timestamptz, revision bigint, list jsonb)');
 sql(join '', q{SELECT put('/plain', 'no object');}, map {
@@ -74,7 +74,12 @@ for my $argument ('m.at', 'm.revision')
 		100, "objects_at($argument) equals each recorded list");
 }
 
-sub identity { my ($row) = @_; return "@$row{qw(origin kind name)}" }
+sub identity
+{
+	my ($row) = @_;
+
+	return join ' ', map { $_ // '' } @$row{qw(origin kind namespace name)};
+}
 
 # Apply one change, and tell whether its old value and type fit the state.
 sub replay
