@@ -173,7 +173,7 @@ my @calls = (
 	# kinds of which nothing says the group; objects that are judged
 	q{SELECT store.register('{"apiVersion": "apiextensions.k8s.io/v1",
 		"kind": "CustomResourceDefinition", "metadata": {"name": "cogs.x.y"},
-		"spec": {"group": "x.y", "names": {"kind": "Cog"}, "scope": "Cluster",
+		"spec": {"group": "x.y", "names": {"kind": "Cog", "plural": "cogs"}, "scope": "Cluster",
 		"versions": [{"name": "v1", "served": true, "storage": true, "schema":
 			{"openAPIV3Schema": {"type": "object", "properties": {
 			"teeth": {"type": "integer", "minimum": 1, "default": 8}}}}}]}}')},
@@ -212,9 +212,9 @@ my @calls = (
 	q{SELECT store_internal.etcd_call('Auth/Authenticate', '\x0a08706f737467726573')},
 	# an object of an API server, for which reads look from then on
 	"SELECT store_internal.etcd_call('KV/Put', '\\x$stored')",
-	q{SELECT object FROM store.objects, store.get('Pod', 'k', 'n'),
-		store.get('Node', 'k', resource_version => 2), store.list('Pod', 'n', 'v1', 'a=b'),
-		store.get('Pod', 'k', 'n', resource_version => 2, origin => '/r')},
+	q{SELECT * FROM store.objects, store.get('Pod', 'k', 'n'),
+		store.get('Node', 'k', resource_version => 2) a, store.list('Pod', 'n', 'v1', 'a=b'),
+		store.get('Pod', 'k', 'n', resource_version => 2, origin => '/r') b},
 	q{SELECT store.watch(0, 'Pod', 'n', label_selector => 'a=b', origin => '/r'), store.watch(2)},
 	'SELECT object FROM store.object_events UNION ALL SELECT previous FROM store.object_states',
 	"SELECT store.put('$pod')",
@@ -292,7 +292,7 @@ for my $call (@calls)
 	my ($ret, $out, $error) = $node->psql('postgres',
 		"SET search_path = traps, pg_catalog; SET track_functions = 'all'; $call");
 
-	push @trapped, $call if $error =~ /trapped|violates check constraint/;
+	push @trapped, $call if $error =~ /trapped|violates check|not an aggregate/;
 	note("$call: $error") if $ret;
 }
 is_deeply(\@trapped, [ @calls[ 0 .. 2 ] ], 'the traps work, and no call of the store meets one');
