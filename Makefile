@@ -22,23 +22,27 @@ RELEASE = $(shell sed -n "s/^default_version = '\(.*\)'/\1/p" $(srcdir)/store.co
 # A warning is an error; "make WERROR=" for a compiler newer than this code.
 WERROR ?= -Werror
 
+# The sources are C23.  Its earlier name, C2x, means the same to GCC 16.  It is the only name
+# known to the compilers that build Debian 12's packages and its server's bitcode.
+C23 = 2x
+
 # -Wextra minus what PostgreSQL's own headers and idioms do not pass.  Server
 # code before 16 leaves PGDLLEXPORT empty, and hidden visibility needs it.
 PG_CPPFLAGS = -I$(srcdir)/src -I$(libpq_includedir) \
 	-DPGDLLEXPORT='__attribute__((visibility("default")))' -DSTORE_RELEASE='"$(RELEASE)"'
-PG_CFLAGS = -Wall -Wextra -Wno-unused-parameter -Wno-sign-compare \
+PG_CFLAGS = -std=gnu$(C23) -Wall -Wextra -Wno-unused-parameter -Wno-sign-compare \
 	-Wno-missing-field-initializers $(WERROR) -fvisibility=hidden -MMD -MP
 SHLIB_LINK = $(libpq) -lssl -lcrypto -lcrypt
 
 # PostgreSQL's flags and headers are made for the compiler it was built with.
 ifneq (,$(findstring clang,$(CC)))
 PG_CFLAGS += -Wno-ignored-optimization-argument -Wno-unknown-warning-option \
-	-Wno-ignored-attributes -Wno-compound-token-split-by-macro
+	-Wno-ignored-attributes -Wno-compound-token-split-by-macro -Wno-cast-function-type-strict
 endif
 
-# The consensus core is plain C11 and sees no header of PostgreSQL.
+# The consensus core is plain C23 and sees no header of PostgreSQL.
 RAFT_WARNINGS = -Wall -Wextra -Wconversion $(WERROR)
-RAFT_CFLAGS = -std=c11 $(RAFT_WARNINGS) -O2 -g -fPIC -fvisibility=hidden \
+RAFT_CFLAGS = -std=c$(C23) $(RAFT_WARNINGS) -O2 -g -fPIC -fvisibility=hidden \
 	-fno-omit-frame-pointer $(COPT)
 
 # sql_tests/sql has the scripts, expected/ what they should print.  They run in
@@ -55,7 +59,7 @@ ISOLATION_OPTS = --inputdir=sql_tests --outputdir=. --use-existing
 # The program that serves clients of etcd: no part of the library, and without any
 # of the server's headers.
 ETCD_OBJS = $(patsubst %.c,%.o,$(sort $(wildcard src/etcd/*.c)))
-ETCD_CFLAGS = -std=gnu11 -D_GNU_SOURCE -Wall -Wextra $(WERROR) -O2 -g -fPIE $(COPT) \
+ETCD_CFLAGS = -std=gnu$(C23) -D_GNU_SOURCE -Wall -Wextra $(WERROR) -O2 -g -fPIE $(COPT) \
 	-DSTORE_RELEASE='"$(RELEASE)"'
 ETCD_LIBS = -lnghttp2 -lwslay -lssl -lcrypto -lz
 
@@ -109,6 +113,7 @@ uninstall-etcd:
 
 # Bitcode has no dependency files of its own; it follows its object file.
 ifeq ($(with_llvm), yes)
+BITCODE_CFLAGS += -std=gnu$(C23)
 $(foreach obj,$(OBJS),$(eval $(obj:.o=.bc): $(obj)))
 endif
 

@@ -23,6 +23,7 @@
 #include "api/write_calls.h"
 
 #include "catalog/namespace.h"
+#include "common/compat.h"
 #include "common/release.h"
 #include "nodes/nodeFuncs.h"
 #include "parser/analyze.h"

@@ -19,6 +19,7 @@
 #include "catalog/pg_language.h"
 #include "catalog/pg_proc.h"
 #include "catalog/pg_type.h"
+#include "common/compat.h"
 #include "common/release.h"
 #include "nodes/nodeFuncs.h"
 #include "optimizer/planner.h"
@@ -177,7 +178,7 @@ write_call_check(void)
 static PlannedStmt *
 plan_unhooked(Query *parse, const char *text, int options, ParamListInfo params)
 {
-	planner_hook_type plan = prev_planner_hook ? prev_planner_hook : standard_planner;
+	volatile planner_hook_type plan = prev_planner_hook ? prev_planner_hook : standard_planner;
 	PlannedStmt *volatile result = NULL;
 
 	if (marked_functions == NIL || is_planning)

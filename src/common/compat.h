@@ -23,6 +23,7 @@
 #include "access/genam.h"
 #include "executor/executor.h"
 #include "fmgr.h"
+#include "nodes/nodeFuncs.h"
 #include "nodes/pg_list.h"
 #include "nodes/tidbitmap.h"
 #include "storage/lock.h"
@@ -54,6 +55,22 @@ typedef bool TU_UpdateIndexes;
 #define qualified_name(string) stringToQualifiedNameList(string, NULL)
 #else
 #define qualified_name(string) stringToQualifiedNameList(string)
+#endif
+
+/*
+ * Since 16, the tree walkers are macros that cast their callback.  Before, it is
+ * declared with "()", which means no arguments in C23.
+ */
+#if PG_VERSION_NUM < 160000
+#define AS_WALKER(callback) ((bool (*) ()) (pg_funcptr_t) (callback))
+#define expression_tree_walker(node, callback, context) \
+	expression_tree_walker(node, AS_WALKER(callback), context)
+#define planstate_tree_walker(state, callback, context) \
+	planstate_tree_walker(state, AS_WALKER(callback), context)
+#define query_tree_walker(query, callback, context, flags) \
+	query_tree_walker(query, AS_WALKER(callback), context, flags)
+#define raw_expression_tree_walker(node, callback, context) \
+	raw_expression_tree_walker(node, AS_WALKER(callback), context)
 #endif
 
 /* Since 17, an index may keep something from one insertion to the next. */

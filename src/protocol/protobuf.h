@@ -8,7 +8,7 @@
  * measured with the functions named ..._size, which agree with them to the byte.
  * As in proto3, a field with its default value is not written.
  *
- * Plain C11 without a header of PostgreSQL: the extension and the program
+ * Plain C without a header of PostgreSQL: the extension and the program
  * store-etcd include it.  Pure: no I/O, no clock.
  *
  *-------------------------------------------------------------------------

@@ -5,7 +5,7 @@
 
 build/operator_preload.so: test/operator/preload.c
 	@mkdir -p build
-	$(CC) -std=gnu11 -O2 -D_GNU_SOURCE -Wall -Wextra -Werror -shared -fPIC -o $@ $< -ldl
+	$(CC) -std=gnu23 -O2 -D_GNU_SOURCE -Wall -Wextra -Werror -shared -fPIC -o $@ $< -ldl
 
 tap: build/operator_preload.so
 

@@ -110,8 +110,10 @@ connect(int socket, __CONST_SOCKADDR_ARG address, socklen_t length)
 			errno = EHOSTUNREACH;
 			return -1;
 		}
-		/* The other end finds our side by this address. */
-		(void) bind(socket, (struct sockaddr *) &own_address, sizeof(own_address));
+		/* The other end finds our side by this address.  EINVAL means already bound. */
+		if (bind(socket, (struct sockaddr *) &own_address, sizeof(own_address)) != 0 &&
+			errno != EINVAL)
+			return -1;
 	}
 	return real(socket, address, length);
 }

@@ -9,5 +9,5 @@ raft-replay: build/raft/raft_replay
 build/raft/raft_replay: $(RAFT_REPLAY_DIR)/replay.c \
 		$(wildcard $(RAFT_REPLAY_DIR)/../../src/raft/*.[ch])
 	@mkdir -p build/raft
-	gcc -std=c11 -O2 -g -Wall -Wextra -Werror -I$(RAFT_REPLAY_DIR)/../../src/raft \
+	gcc -std=c23 -O2 -g -Wall -Wextra -Werror -I$(RAFT_REPLAY_DIR)/../../src/raft \
 		-o $@ $(filter %.c,$^)

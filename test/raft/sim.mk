@@ -16,7 +16,7 @@ RAFT_BUILD := build/raft
 
 RAFT_CC ?= gcc
 RAFT_SIM_WARNINGS = -Wall -Wextra -Werror
-RAFT_SIM_CFLAGS = -std=c11 -O2 -g
+RAFT_SIM_CFLAGS = -std=c23 -O2 -g
 
 RAFT_CORE_C = $(wildcard $(RAFT_SRC)/*.c)
 RAFT_CORE_H = $(wildcard $(RAFT_SRC)/*.h)
@@ -85,7 +85,7 @@ raft-coverage:
 	rm -rf $(RAFT_COV)
 	mkdir -p $(RAFT_COV)
 	for c in $(RAFT_CORE_C); do \
-		$(RAFT_CC) -std=c11 -O0 -g --coverage -c -o $(RAFT_COV)/core_$$(basename $$c .c).o \
+		$(RAFT_CC) -std=c23 -O0 -g --coverage -c -o $(RAFT_COV)/core_$$(basename $$c .c).o \
 			$$(realpath $$c) || exit 1; \
 	done
 	$(RAFT_CC) $(RAFT_SIM_CFLAGS) -I$(RAFT_SRC) --coverage -o $(RAFT_COV)/raft_sim \

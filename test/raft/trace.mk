@@ -7,7 +7,7 @@ RAFT_TRACE_FILES = $(sort $(wildcard test/raft/traces/*.txt))
 $(RAFT_TRACE): $(wildcard test/raft/trace*.c test/raft/trace.h)\
 		$(wildcard src/raft/*.c src/raft/*.h)
 	@mkdir -p $(@D)
-	$(CC) -std=c11 -Wall -Wextra -Wconversion -Werror -g -O1 \
+	$(CC) -std=c23 -Wall -Wextra -Wconversion -Werror -g -O1 \
 		-fsanitize=address,undefined -fno-sanitize-recover=all \
 		-Isrc/raft -o $@ $(filter %.c,$^)
 

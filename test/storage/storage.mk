@@ -4,7 +4,7 @@
 
 build/volatile_disk.so: test/storage/volatile_disk.c
 	@mkdir -p build
-	$(CC) -std=gnu11 -O2 -D_GNU_SOURCE -Wall -Wextra -Werror -shared -fPIC -o $@ $<
+	$(CC) -std=gnu23 -O2 -D_GNU_SOURCE -Wall -Wextra -Werror -shared -fPIC -o $@ $<
 
 tap: build/volatile_disk.so
 

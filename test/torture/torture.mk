@@ -7,7 +7,7 @@
 # It needs servers, which test/tap/093_torture.pl starts from what is installed.
 
 TORTURE_DIR := $(patsubst %/,%,$(dir $(lastword $(MAKEFILE_LIST))))
-TORTURE_CFLAGS = -std=gnu11 -O2 -g -D_GNU_SOURCE -Wall -Wextra -Werror -pthread
+TORTURE_CFLAGS = -std=gnu23 -O2 -g -D_GNU_SOURCE -Wall -Wextra -Werror -pthread
 TORTURE_LIB = $(TORTURE_DIR)/../lib
 TORTURE_H = $(wildcard $(TORTURE_DIR)/*.h) $(TORTURE_LIB)/check.h
 TORTURE_C = $(filter-out %/proxy.c %/shim.c,$(wildcard $(TORTURE_DIR)/*.c))

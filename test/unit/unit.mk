@@ -8,7 +8,7 @@ UNIT_CC ?= $(CC)
 UNIT_SANITIZE ?= -fsanitize=address,undefined -fno-sanitize-recover=undefined
 UNIT_TESTS = test/unit/codec_test test/unit/rules_test test/unit/event_filter_test \
 	test/unit/apply_test test/unit/digest_test
-UNIT_CFLAGS = -std=gnu11 -g -O1 -Wall -Wno-ignored-attributes \
+UNIT_CFLAGS = -std=gnu23 -g -O1 -Wall -Wno-ignored-attributes \
 	-ffunction-sections -fdata-sections \
 	-I src -I test/unit -I test/fuzz -I $(shell $(PG_CONFIG) --includedir-server)
 

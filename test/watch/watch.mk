@@ -8,7 +8,7 @@
 
 WATCH_DIR := $(patsubst %/,%,$(dir $(lastword $(MAKEFILE_LIST))))
 WATCH_CC ?= $(CC)
-WATCH_CFLAGS = -std=gnu11 -O2 -g -D_GNU_SOURCE -Wall -Wextra -Werror -pthread
+WATCH_CFLAGS = -std=gnu23 -O2 -g -D_GNU_SOURCE -Wall -Wextra -Werror -pthread
 WATCH_LIB = $(WATCH_DIR)/../lib
 WATCH_C = $(wildcard $(WATCH_DIR)/*.c $(WATCH_LIB)/*.c)
 

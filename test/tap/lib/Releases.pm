@@ -32,7 +32,9 @@ use Test::More;
 my $TOP = $ENV{TESTDIR};
 my $CONFIG = $ENV{SERVER_CONFIG} // 'pg_config';
 my $CACHE = $ENV{STORE_RELEASES} // "$TOP/build/releases";
-my @BUILD_FLAGS = ('with_llvm=no', 'WERROR=', 'COPT=-O0 -g0 -U_FORTIFY_SOURCE');
+
+# Earlier releases do not compile as C23, the compiler's default.
+my @BUILD_FLAGS = ('with_llvm=no', 'WERROR=', 'COPT=-std=gnu17 -O0 -g0 -U_FORTIFY_SOURCE');
 my $CATALOG = slurp_file("$TOP/test/upgrade/catalog.sql");
 my %COMMITS = slurp_file("$TOP/test/upgrade/releases") =~ /^(\S+) ([0-9a-f]{40})$/mg;
 
