@@ -120,7 +120,7 @@ func runWorkload(name string) figures {
 	if *tenant != "" {
 		r.prefix = *tenant + strings.TrimPrefix(r.prefix, "/registry")
 	}
-	for _, url := range strings.Split(*endpoints, ",") {
+	for url := range strings.SplitSeq(*endpoints, ",") {
 		member := connect(url, *role)
 		must(member.Get(ctx, r.prefix))
 		r.members = append(r.members, member)

@@ -88,7 +88,7 @@ func probe() figures {
 	}
 	var servers []apiServer
 	start := time.Now()
-	for _, url := range strings.Split(*endpoints, ",") {
+	for url := range strings.SplitSeq(*endpoints, ",") {
 		transport := &http.Transport{TLSClientConfig: credentials(*role), ForceAttemptHTTP2: true}
 		transport.TLSClientConfig.Certificates, transport.TLSClientConfig.GetClientCertificate = nil, nil
 		servers = append(servers, apiServer{&http.Client{Transport: transport}, url})
