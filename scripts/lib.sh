@@ -96,13 +96,6 @@ missing_packages()
 	/usr/bin/python3 -c 'import grpc' 2>/dev/null || say python3-grpcio
 	/usr/bin/python3 -c 'import google.protobuf' 2>/dev/null || say python3-protobuf
 	/usr/bin/python3 -c 'import yaml' 2>/dev/null || say python3-yaml
-	command -v clang >/dev/null || say clang
-	command -v clang-tidy >/dev/null || say clang-tidy
-	# the fuzzer's and the sanitizers' runtime: where it is a package of its own,
-	# clang only recommends it
-	ls "$(clang -print-resource-dir 2>/dev/null)"/lib/*/libclang_rt.fuzzer*.a \
-		>/dev/null 2>&1 || ! apt-cache show libclang-rt-dev >/dev/null 2>&1 ||
-		say libclang-rt-dev
 	[ -e /usr/include/postgresql/libpq-fe.h ] || say libpq-dev
 	[ -e /usr/include/nghttp2/nghttp2.h ] || say libnghttp2-dev
 	[ -e /usr/include/wslay/wslay.h ] || say libwslay-dev

@@ -19,11 +19,24 @@ require_packages()
 	(ensure_packages "$@") || cannot_run "could not install $*"
 }
 
-# require_program PROGRAM PACKAGE: a program from another source, such as Node.js from its
-# own repository, is used as it is.  The unprivileged user searches only the system's PATH.
+# The unprivileged user searches only these directories.
+SYSTEM_PATH=/usr/local/bin:/usr/bin:/usr/sbin
+
+# require_program PROGRAM PACKAGE: a program from another source is used as it is.
 require_program()
 {
-	PATH=/usr/local/bin:/usr/bin:/usr/sbin command -v "$1" >/dev/null || require_packages "$2"
+	PATH=$SYSTEM_PATH command -v "$1" >/dev/null || require_packages "$2"
+}
+
+# require_version PROGRAM VERSION: for programs of which the distribution's package is too old.
+require_version()
+{
+	local found
+
+	found=$(PATH=$SYSTEM_PATH "$1" --version 2>/dev/null | grep -oE -m 1 '[0-9]+(\.[0-9]+)*') ||
+		found=0
+	printf '%s\n' "$2" "${found%%$'\n'*}" | sort -CV ||
+		cannot_run "needs $1 $2 or later in $SYSTEM_PATH"
 }
 
 # Patroni itself is only unpacked, because its package starts a service.
@@ -38,10 +51,9 @@ provide_for_target()
 {
 	case $1 in
 		languages)
-			require_packages python3-pip
-			require_program npm npm
-			require_program javac default-jdk-headless
-			require_program mvn maven
+			require_version node 26
+			require_version javac 25
+			require_version mvn 3.10
 			;;
 		patroni) require_patroni_libraries ;;
 		timeline-browser | timeline-screenshot) require_program chromium chromium ;;

@@ -1,8 +1,8 @@
 # shellcheck shell=bash
 #
 # tools.sh
-#	  Test tools that the distribution lacks: Python linters, MkDocs, a recent Go,
-#	  and other builds of PostgreSQL.
+#	  Test tools that the distribution lacks: a recent Python and Go, Python linters,
+#	  MkDocs, and other builds of PostgreSQL.
 #
 # Sourced after lib.sh.  Each tool is installed once into $STORE_CACHE, where the
 # unprivileged user can read it.  The cache can be deleted between runs.
@@ -21,10 +21,14 @@ fi
 # Pinned, because new releases report new findings.
 RUFF_VERSION=0.17.8
 MYPY_VERSION=2.5.0
-PYTHON_LINTERS=ruff-$RUFF_VERSION-mypy-$MYPY_VERSION
-GO_VERSION=1.26
+
+GCC_VERSION=16
+CLANG_VERSION=22
+GO_VERSION=1.27
+PYTHON_VERSION=$(<"$(dirname "${BASH_SOURCE[0]}")/../.python-version")
+PYTHON_LINTERS=python-$PYTHON_VERSION-ruff-$RUFF_VERSION-mypy-$MYPY_VERSION
 KUBERNETES_VERSION=1.34.3
-ETCD_VERSION=3.7.4
+ETCD_VERSION=3.7.5
 KINE_VERSION=0.17.8
 HELM_VERSIONS=(3.19.0 4.2.0)
 
@@ -67,9 +71,41 @@ install_from_conda()
 	micromamba create -q -y --override-channels -c conda-forge -p "$2" "$1"
 }
 
+# An interpreter in a private home directory, as with pyenv, is of no use to the tests.
+install_python()
+{
+	local python
+	local -a as_tester=()
+
+	if [ "$(id -u)" -eq 0 ] && id "$UNPRIVILEGED"; then
+		as_tester=(setpriv "--reuid=$UNPRIVILEGED" "--regid=$UNPRIVILEGED" --clear-groups)
+	fi
+	while read -r python; do
+		if "${as_tester[@]}" "$python" -c 'import ensurepip'; then
+			"$python" -m venv "$1"
+			return
+		fi
+	done < <(type -ap "python$PYTHON_VERSION")
+	install_from_conda "python=$PYTHON_VERSION" "$1"
+}
+
+# Print the path of the Python that .python-version names.  It has no libraries but pip.
+provide_python()
+{
+	cached "python-$PYTHON_VERSION" install_python &&
+		say "$STORE_CACHE/python-$PYTHON_VERSION/bin/python$PYTHON_VERSION"
+}
+
+create_venv()
+{
+	local python
+
+	python=$(provide_python) && "$python" -m venv "$1"
+}
+
 install_python_linters()
 {
-	/usr/bin/python3 -m venv "$1" &&
+	create_venv "$1" &&
 		"$1/bin/pip" install -q "ruff==$RUFF_VERSION" "mypy==$MYPY_VERSION"
 }
 
@@ -81,7 +117,7 @@ provide_python_linters()
 
 install_mkdocs()
 {
-	/usr/bin/python3 -m venv "$1" && "$1/bin/pip" install -q -r doc/site/requirements.txt
+	create_venv "$1" && "$1/bin/pip" install -q -r doc/site/requirements.txt
 }
 
 # Print the directory that contains mkdocs.  Debian's is too old to check anchors.
@@ -89,7 +125,7 @@ provide_mkdocs()
 {
 	local name
 
-	name=mkdocs-$(/usr/bin/python3 -V | cat - doc/site/requirements.txt | checksum)
+	name=mkdocs-$(cat .python-version doc/site/requirements.txt | checksum)
 	cached "$name" install_mkdocs && say "$STORE_CACHE/$name/bin"
 }
 
@@ -278,6 +314,18 @@ borrow_test_packages()
 	cached "$name" unpack_test_packages "$@" && ln -sfn "$STORE_CACHE/$name" "$WORKSHOP/borrowed"
 }
 
+require_gcc()
+{
+	[ "$(gcc -dumpversion | cut -d . -f 1)" -ge $GCC_VERSION ] ||
+		die "the tests need GCC $GCC_VERSION or later as \"gcc\" on the PATH"
+}
+
+# The second compiler, which also builds the fuzzers, and the static analyzer.
+provide_clang()
+{
+	ensure_packages {clang,clang-tidy}-$CLANG_VERSION libclang-rt-$CLANG_VERSION-dev
+}
+
 # Before entering the workshop: install what cluster tests use.
 provide_test_tools()
 {
@@ -285,10 +333,11 @@ provide_test_tools()
 	local -a writable=("$STORE_CACHE"/{borrowed,ccache,go,ports,releases,workshops})
 
 	ensure_packages ca-certificates ccache git locales openssl python3-cryptography \
-		python3-socks python3-urllib3 python3-venv systemd
+		python3-socks python3-urllib3 systemd
 	(umask 022 && mkdir -p "${writable[@]}")
 	[ "$(id -u)" -ne 0 ] || chown "$UNPRIVILEGED:" "${writable[@]}"
 	provide_go >/dev/null || status=1
+	provide_python >/dev/null || status=1
 	provide_storectl_wheels >/dev/null || status=1
 	cached "kubernetes-$KUBERNETES_VERSION" install_kubernetes || status=1
 	for version in "${HELM_VERSIONS[@]}"; do
@@ -301,6 +350,7 @@ provide_test_tools()
 use_test_tools()
 {
 	PATH=$STORE_CACHE/go-$GO_VERSION/bin:$STORE_CACHE/kubernetes-$KUBERNETES_VERSION/bin:$PATH
+	PATH=$PATH:$STORE_CACHE/python-$PYTHON_VERSION/bin
 	export GOFLAGS='-modcacherw -buildvcs=false -trimpath'
 	export GOPATH=$STORE_CACHE/go/path GOCACHE=$STORE_CACHE/go/build
 

@@ -12,7 +12,7 @@ STORECTL_CONSTRAINTS=contrib/storectl/constraints.txt
 
 download_storectl_wheels()
 {
-	/usr/bin/python3 -m venv "$1" &&
+	create_venv "$1" &&
 		"$1/bin/pip" download -q --only-binary :all: -d "$1/wheels" -r "$STORECTL_CONSTRAINTS" &&
 		"$1/bin/pip" install -q --no-index --find-links "$1/wheels" --upgrade pip pipx
 }
@@ -22,8 +22,7 @@ provide_storectl_wheels()
 {
 	local name
 
-	name=storectl-wheels-$(/usr/bin/python3 -V | cat - "$STORECTL_CONSTRAINTS" | sha256sum |
-		cut -c 1-12)
+	name=storectl-wheels-$(cat .python-version "$STORECTL_CONSTRAINTS" | checksum)
 	cached "$name" download_storectl_wheels && say "$STORE_CACHE/$name"
 }
 
@@ -35,7 +34,7 @@ update_storectl_constraints()
 	scratch=$(mktemp -d)
 	trap 'rm -rf "$scratch"' EXIT
 	grep -oP '"\K[\w-]+(?=>=)' contrib/storectl/pyproject.toml >"$scratch/names"
-	/usr/bin/python3 -m venv "$scratch"
+	create_venv "$scratch"
 	"$scratch/bin/pip" install -q --no-compile --only-binary :all: --upgrade \
 		-r "$scratch/names" pip pipx
 	{

@@ -6,7 +6,7 @@ jobs:
   check:
     runs-on: ubuntu-latest
     container:
-      image: debian:bookworm
+      image: gcc:16    # based on Debian
       options: --init    # servers that are killed have to be reaped
     strategy:
       fail-fast: false
@@ -33,8 +33,11 @@ jobs:
           fetch-depth: 0    # upgrade tests build earlier releases
       - uses: actions/setup-go@v5
         with:
-          go-version: '1.26'
+          go-version: '1.27'
           cache: false
+      - uses: actions/setup-python@v5
+        with:
+          python-version-file: .python-version
       - name: Check
         run: |
           chown -R root: .    # git refuses a repository of another user

@@ -4,10 +4,10 @@
 #   make raft-tidy
 #   make raft-sanitize [SEED=n] [SANITIZE_SEEDS=100] [JOBS=2]
 #
-# Needs clang with its runtime (Debian: clang; it brings libclang-rt-14-dev or
-# what its version is) and clang-tidy.
+# Needs Debian's clang-22, libclang-rt-22-dev and clang-tidy-22.
 
-FUZZ_CLANG ?= clang
+FUZZ_CLANG ?= clang-22
+CLANG_TIDY ?= clang-tidy-22
 FUZZ_EFFORT ?= 1
 JOBS ?= 2
 FUZZ_BUILD = build/fuzz
@@ -35,7 +35,7 @@ FUZZ_OBJS = $(FUZZ_STORE:%=$(FUZZ_BUILD)/%.o) $(FUZZ_ETCD:%=$(FUZZ_BUILD)/%.o) \
 # The measured depth of the stack varies with its address, which no seed repeats.
 FUZZ_COVERAGE = -fsanitize=fuzzer-no-link -fno-sanitize-coverage=stack-depth
 FUZZ_SANITIZE = -fsanitize=address,undefined -fno-sanitize-recover=all
-FUZZ_CFLAGS = -std=gnu11 -g -O1 -Wall -Wno-ignored-attributes -Werror -fno-omit-frame-pointer \
+FUZZ_CFLAGS = -std=gnu23 -g -O1 -Wall -Wno-ignored-attributes -Werror -fno-omit-frame-pointer \
 	-ffunction-sections -fdata-sections $(FUZZ_SANITIZE) \
 	-D_GNU_SOURCE -I src -I src/raft -I test/unit -I $(shell $(PG_CONFIG) --includedir-server) \
 	-I $(shell $(PG_CONFIG) --includedir)
@@ -110,8 +110,8 @@ clean: fuzz-clean
 .PHONY: raft-tidy
 raft-tidy:
 	@printf '%s\n' src/raft/*.c | xargs -P $(JOBS) -n 1 sh -c \
-		'clang-tidy --quiet "$$0" -- -std=c11 -Wall -Wextra -Wconversion -Isrc/raft 2>/dev/null && \
-		echo "ok - tidy $$0" || { echo "not ok - tidy $$0"; exit 1; }'
+		'$(CLANG_TIDY) --quiet "$$0" -- -std=c23 -Wall -Wextra -Wconversion -Isrc/raft \
+		2>/dev/null && echo "ok - tidy $$0" || { echo "not ok - tidy $$0"; exit 1; }'
 
 # The simulator, with sanitizers.
 SANITIZE_SEEDS ?= 100
@@ -121,5 +121,5 @@ raft-sanitize: build/sanitize/raft_sim
 
 build/sanitize/raft_sim: $(wildcard test/raft/sim*.[ch] src/raft/*.[ch])
 	@mkdir -p $(@D)
-	$(FUZZ_CLANG) -std=c11 -O1 -g -Wall -Wextra -fno-omit-frame-pointer $(FUZZ_SANITIZE) \
+	$(FUZZ_CLANG) -std=c23 -O1 -g -Wall -Wextra -fno-omit-frame-pointer $(FUZZ_SANITIZE) \
 		-I src/raft -o $@ $(filter %.c,$^)

@@ -2,8 +2,8 @@
 #
 # What programs in other languages find: the drill of examples/operator, calls whose answers
 # depend on the driver, and the programs of doc/languages.md.  Included by the top-level
-# Makefile.  It needs pip, Go, Node.js with npm, and Java with Maven, which fetch the drivers,
-# and apt-get for the resolver that the documents are tried with.
+# Makefile.  It needs Python 3.15, Go 1.27, Node.js 26, and Java 25 with Maven 3.10, which fetch
+# the drivers, and apt-get for the resolver that the documents are tried with.
 #
 #   make languages [LANGUAGES='python go js java']
 
@@ -12,10 +12,11 @@ LANGUAGES ?= python go js java
 
 $(LIBRARIES)/downloaded: test/languages/languages.mk examples/operator/go.sum
 	$(MKDIR_P) '$(LIBRARIES)'
-	/usr/bin/python3 -m pip install -q --upgrade --target '$(LIBRARIES)/python' psycopg
+	python$(file <.python-version) -m venv --clear '$(LIBRARIES)/python'
+	'$(LIBRARIES)/python/bin/pip' install -q psycopg psycopg2-binary
 	go -C examples/operator mod download
 	npm install --loglevel=error --prefix '$(LIBRARIES)' pg@8
-	mvn -q dependency:copy -Dartifact=org.postgresql:postgresql:42.7.4 \
+	mvn -q dependency:copy -Dartifact=org.postgresql:postgresql:42.7.15 \
 		-Dmaven.repo.local='$(LIBRARIES)/maven' \
 		-DoutputDirectory='$(LIBRARIES)' -Dmdep.stripVersion=true
 	cd '$(LIBRARIES)' && apt-get -q download libnss-wrapper && dpkg -x libnss-wrapper_*.deb .

@@ -22,6 +22,9 @@ use Test::More;
 
 my $libraries = $ENV{LIBRARIES} // '';
 
+# "make languages" has the newest Python and drivers, and other runs have the distribution's.
+my $python = $libraries ? "$libraries/python/bin/python" : '/usr/bin/python3';
+
 =pod
 
 =over
@@ -56,13 +59,13 @@ sub command
 		  . "&user=$ENV{PGUSER}&password=$ENV{PGPASSWORD}"
 		  . '&ApplicationName=' . ($ENV{PGAPPNAME} // $name))
 	  if $language eq 'java';
-	return ("$folder/$name.py", 'host=' . join(',', ('127.0.0.1') x @ports)
+	return ($python, "$folder/$name.py", 'host=' . join(',', ('127.0.0.1') x @ports)
 		  . ' port=' . join(',', @ports)
 		  . ' dbname=postgres connect_timeout=3 target_session_attrs=read-write');
 }
 
 $ENV{NODE_PATH} = "$libraries/node_modules";
-$ENV{PYTHONPATH} = join ':', "$libraries/python", Borrowed::python_path();
+$ENV{PYTHONPATH} = Borrowed::python_path() unless $libraries;
 
 =pod
 

@@ -261,7 +261,11 @@ says_yes()
 # "make languages": LIBRARIES.
 run_python()
 {
-	/usr/bin/python3 -
+	if [ -n "${LIBRARIES:-}" ]; then
+		"$LIBRARIES/python/bin/python" -
+	else
+		/usr/bin/python3 -
+	fi
 }
 
 run_go()

@@ -1,4 +1,5 @@
-# storectl as a Python package, with the newest libraries, on a machine without PostgreSQL.
+# storectl as a Python package, with the newest Python and libraries, on a machine without
+# PostgreSQL.
 #
 # pip installs a wheel and pipx a git URL.  The sources are then deleted, and each
 # installation administers a three-member TLS cluster.
@@ -50,7 +51,7 @@ sub install
 
 	must("$tools/bin/pip", qw(wheel --no-deps -w), $home, "$home/store/contrib/storectl");
 	is(must(@git, qw(status --porcelain)), '', 'building a wheel leaves the checkout clean');
-	must(qw(/usr/bin/python3 -m venv --without-pip), "$home/venv");
+	must("$tools/bin/python", qw(-m venv --without-pip), "$home/venv");
 	must("$tools/bin/pip", '--python', $python, 'install', glob "$home/storectl-*.whl");
 	must("$tools/bin/pipx", 'install', "git+file://$home/store#subdirectory=contrib/storectl");
 	rmtree("$home/store");
