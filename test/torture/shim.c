@@ -26,6 +26,7 @@
 #include <sys/mman.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
+#include <sys/syscall.h>
 #include <sys/time.h>
 #include <sys/uio.h>
 #include <time.h>
@@ -206,11 +207,25 @@ gettimeofday(struct timeval *restrict now, void *restrict zone)
 	return 0;
 }
 
+/*
+ * AddressSanitizer's malloc() reads the clock, and dlsym() must not be called from there.
+ * So the real function is looked up at the start, and the kernel answers until then.
+ */
+static __typeof__(clock_gettime) *real_clock_gettime;
+
+__attribute__((constructor))
+static void
+find_real_clock(void)
+{
+	real_clock_gettime = (__typeof__(clock_gettime) *) dlsym(RTLD_NEXT, "clock_gettime");
+}
+
 int
 clock_gettime(clockid_t clock, struct timespec *now)
 {
-	REAL(clock_gettime);
-	if (real(clock, now) != 0)
+	if (real_clock_gettime == NULL)
+		return (int) syscall(SYS_clock_gettime, clock, now);
+	if (real_clock_gettime(clock, now) != 0)
 		return -1;
 	if (clock == CLOCK_REALTIME || clock == CLOCK_REALTIME_COARSE)
 	{
