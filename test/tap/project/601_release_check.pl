@@ -98,7 +98,7 @@ sub daemon_pid
 mkdir "$home/$_" for qw(repository tmp);
 shell('git init -q; echo ignored >.gitignore');
 shell('tar -c --exclude=saved --exclude=fixes.txt -C "$1" "${@:2}" | tar -x', $top,
-	qw(scripts test/release test/operator/processes.py));
+	qw(.python-version scripts test/release test/operator/processes.py));
 
 # Named suites, resuming, and the source that results belong to.
 define('a=[good("a1"), good("a2")]', 'b=[good("b1")]');
