@@ -118,6 +118,12 @@ class Grouping(unittest.TestCase):
         self.assertEqual(ids(definition, edit(10, "Gadget/a", "y")), "12")
         self.assertEqual(ids(edit(0, "ConfigMap/a", "x"), late), "12")
 
+    def test_a_late_deletion_does_not_join_the_change_of_a_definition(self):
+        manager = "kubectl-client-side-apply"
+        definition = edit(0, "CustomResourceDefinition//orders.example.com", manager)
+        self.assertEqual(ids(definition, delete(1, "Gadget/a", owned(manager, "data"))), "11")
+        self.assertEqual(ids(definition, delete(10, "Gadget/a", owned(manager, "data"))), "12")
+
     def test_taints(self):
         def removal(key):
             return 0, state("Node//n", spec={"taints": [{"key": key}]}), state("Node//n", spec={})

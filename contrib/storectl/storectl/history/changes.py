@@ -8,7 +8,7 @@ first of these rules that applies:
 3. A Helm operation has the writes of its records, and those of the release's objects meanwhile.
 4. A creation belongs to the recent deletion of the same object.
 5. One manager's writes belong together until it pauses, or writes an object for the second time.
-   It may pause longer between a CustomResourceDefinition and a custom resource.
+   It may pause longer between a CustomResourceDefinition and a custom resource that it applies.
    A write without a manager joins one that is applying its object.  Otherwise such writes form
    chains too, if their objects share a namespace or a manager.
 
@@ -151,7 +151,7 @@ class Change:
 
     def continues(self, fact: Fact) -> bool:
         end = self.facts[-1].at + PAUSE
-        if self.defined_at and fact.identity.group not in BUILTIN:
+        if self.defined_at and fact.identity.group not in BUILTIN and not fact.deletes:
             end = max(end, self.defined_at + DELAY)
         return fact.at <= end and fact.identity not in self.objects
 
