@@ -21,6 +21,10 @@ CREATE TABLE cases (input text, expected numeric);
 \copy cases FROM build/quantities.tsv
 -- Contrary to its grammar, apimachinery reads some numbers without digits as zero.
 UPDATE cases SET expected = NULL WHERE expected = 0 AND input !~ '^[+-]?\.?[0-9]';
+-- It also rounds away from zero to 29 significant digits, where store.quantity stays exact.
+UPDATE cases SET expected = parse(input)
+WHERE abs(expected) >= 1e20 AND (expected - parse(input)) * sign(expected) * 1e28
+	BETWEEN 0 AND abs(expected);
 SQL
 
 for my $class ('NOT NULL', 'NULL')
