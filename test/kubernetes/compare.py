@@ -8,6 +8,7 @@ documented_difference() does not name.
 """
 
 import json
+import re
 import ssl
 import sys
 import time
@@ -28,6 +29,8 @@ DEFINITIONS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 OBJECTS = f"/apis/{GROUP}/v1/namespaces/default/widgets"
 KEY = f"'widget', 'one', namespace => 'default', api_version => '{GROUP}/v1'"
 WRITER = "field_manager => %(manager)s, subresource => %(subresource)s"
+# Of the generated patterns, only one that ignores the case of a Unicode class may go unchecked.
+UNCHECKED_PATTERN = re.compile(r"has the pattern .*\(\?i\).*\\[pP]")
 
 # For each verb: the HTTP method, the media type and the SQL call.
 VERBS = {
@@ -65,6 +68,7 @@ class Write:
     subresource: str | None = None
     ignored: bool = False  # it has parts that the status subresource makes both sides drop
     before: tuple[Json | None, Json | None] = (None, None)
+    unchecked: bool = False  # the registration reported a pattern that it does not check
 
 
 def is_part(part: object, whole: object) -> bool:
@@ -93,6 +97,7 @@ def documented_difference(write: Write, theirs: Result, ours: Result) -> str:
     sent = json.dumps(write.content)
     differences = {
         "format int32 is enforced": "range of an int32" in only_ours,
+        "a reported pattern is not checked": write.unchecked and "should match" in only_theirs,
         "no new version for a write that changes nothing": (
             same_object and not other_owners and theirs.changed
         ),
@@ -191,6 +196,7 @@ class Comparison:
         self.counts: Counter[str] = Counter()
         self.schema: Json = {}
         self.status = False
+        self.unchecked = False
 
     def http(self, verb: str, path: str, body: Json | None = None) -> tuple[str, Json]:
         """Send a request; return the error message, if any, and the response."""
@@ -253,7 +259,9 @@ class Comparison:
         path = f"{DEFINITIONS}/widgets.{GROUP}"
         missing, _ = self.http("get", path)
         error, _ = self.http(*(("create", DEFINITIONS) if missing else ("patch", path)), body)
+        self.database.notices.clear()
         ours = Result(self.sql("register(%(body)s)", body))
+        self.unchecked = any(map(UNCHECKED_PATTERN.search, self.database.notices))
         if not self.record(Write("define", {}), Result(error), ours) or error:
             return False
         probe = widget({marker: 1})
@@ -279,7 +287,7 @@ class Comparison:
         )
         ignored = self.status and any((key == "status") != bool(subresource) for key in content)
         ignored |= verb == "update" and bool(subresource)  # it leaves out all but the status
-        write = Write(verb, content, manager, subresource, ignored, before)
+        write = Write(verb, content, manager, subresource, ignored, before, self.unchecked)
         if not self.record(write, theirs, ours):
             self.remove()
 
