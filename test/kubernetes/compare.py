@@ -69,6 +69,7 @@ class Write:
     ignored: bool = False  # it has parts that the status subresource makes both sides drop
     before: tuple[Json | None, Json | None] = (None, None)
     unchecked: bool = False  # the registration reported a pattern that it does not check
+    old_default: bool = False  # the status is a default that the schema no longer has
 
 
 def is_part(part: object, whole: object) -> bool:
@@ -100,6 +101,9 @@ def documented_difference(write: Write, theirs: Result, ours: Result) -> str:
         "a reported pattern is not checked": write.unchecked and "should match" in only_theirs,
         "no new version for a write that changes nothing": (
             same_object and not other_owners and theirs.changed
+        ),
+        "creation stores the default of the status": (
+            write.old_default and (old_theirs or {}).get("status") != (old_ours or {})["status"]
         ),
         "deletion does not store new defaults": same_object and not other_owners and terminating,
         "parts that a write cannot change are ignored": (
@@ -197,6 +201,7 @@ class Comparison:
         self.schema: Json = {}
         self.status = False
         self.unchecked = False
+        self.first_status: object = None  # the default when the object was created
 
     def http(self, verb: str, path: str, body: Json | None = None) -> tuple[str, Json]:
         """Send a request; return the error message, if any, and the response."""
@@ -287,7 +292,13 @@ class Comparison:
         )
         ignored = self.status and any((key == "status") != bool(subresource) for key in content)
         ignored |= verb == "update" and bool(subresource)  # it leaves out all but the status
+        default = self.schema["status"].get("default") if self.status else None
+        if before[1] is None:
+            self.first_status = default
         write = Write(verb, content, manager, subresource, ignored, before, self.unchecked)
+        write.old_default = self.first_status not in (None, default) and (
+            (before[1] or {}).get("status") == self.first_status
+        )
         if not self.record(write, theirs, ours):
             self.remove()
 
