@@ -110,7 +110,9 @@ def documented_difference(write: Write, theirs: Result, ours: Result) -> str:
             write.ignored and (undecodable or (same_object and other_owners))
         ),
         "an applied empty list or map has an owner": (
-            applies and other_owners and ("[]" in sent or "{}" in sent[1:])
+            applies
+            and (other_owners or "must have at least" in only_ours)
+            and ("[]" in sent or "{}" in sent[1:])
         ),
         "a map entry is owned only through its fields": (
             same_object and theirs.applied > ours.applied and not (applies and writer_lost)
