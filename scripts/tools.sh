@@ -50,7 +50,8 @@ cached()
 	shift
 	is_cached "$name" && return
 	umask 022
-	mkdir -p "$STORE_CACHE" && exec 9>"$STORE_CACHE/$name.lock" && flock 9 || return
+	mkdir -p "$(dirname "$STORE_CACHE/$name")" || return
+	exec 9>"$STORE_CACHE/$name.lock" && flock 9 || return
 	is_cached "$name" && return
 
 	say "Installing $name in $STORE_CACHE" >&2
