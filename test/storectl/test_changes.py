@@ -124,6 +124,12 @@ class Grouping(unittest.TestCase):
         self.assertEqual(ids(definition, delete(1, "Gadget/a", owned(manager, "data"))), "11")
         self.assertEqual(ids(definition, delete(10, "Gadget/a", owned(manager, "data"))), "12")
 
+    def test_a_late_creation_does_not_join_the_change_of_a_definition(self):
+        definition = create(0, "CustomResourceDefinition//gadgets.example.com", "x")
+        self.assertEqual(ids(definition, create(1, "Gadget/a", "x")), "11")
+        second_run = create(5, "Gadget/a", "x"), edit(6, "ConfigMap/a", "x")
+        self.assertEqual(ids(definition, *second_run), "122")
+
     def test_taints(self):
         def removal(key):
             return 0, state("Node//n", spec={"taints": [{"key": key}]}), state("Node//n", spec={})

@@ -8,7 +8,7 @@ first of these rules that applies:
 3. A Helm operation has the writes of its records, and those of the release's objects meanwhile.
 4. A creation belongs to the recent deletion of the same object.
 5. One manager's writes belong together until it pauses, or writes an object for the second time.
-   It may pause longer between a CustomResourceDefinition and a custom resource that it applies.
+   It may pause longer between a CustomResourceDefinition and a custom resource that it patches.
    A write without a manager joins one that is applying its object.  Otherwise such writes form
    chains too, if their objects share a namespace or a manager.
 
@@ -31,7 +31,7 @@ RECREATION_TIME = timedelta(minutes=1)
 # A mirror watches each kind separately, so it can record close writes in the wrong order.
 DISORDER = timedelta(seconds=1)
 # A change of a CustomResourceDefinition ends the watches of its kind, which then arrives late.
-# The API server must also rebuild its OpenAPI schema, which kubectl reads for a custom resource.
+# The API server must also rebuild its OpenAPI schema, which kubectl reads to compute a patch.
 DELAY = timedelta(seconds=15)
 MAX_DURATION = timedelta(hours=1)
 
@@ -151,7 +151,8 @@ class Change:
 
     def continues(self, fact: Fact) -> bool:
         end = self.facts[-1].at + PAUSE
-        if self.defined_at and fact.identity.group not in BUILTIN and not fact.deletes:
+        patches = not (fact.creates or fact.deletes)
+        if self.defined_at and patches and fact.identity.group not in BUILTIN:
             end = max(end, self.defined_at + DELAY)
         return fact.at <= end and fact.identity not in self.objects
 
