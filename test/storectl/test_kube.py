@@ -284,7 +284,10 @@ class Credentials(unittest.TestCase):
             self.assertRaisesRegex(CommandError, "without", token, name, expired)
         self.assertEqual(token("unknown", stored), "")
         output = json.dumps({"credential": {"access_token": "gcloud", "token_expiry": future}})
-        self.assertEqual(token("gcp", expired | {"cmd-path": "echo", "cmd-args": output}), "gcloud")
+        with self.assertLogs("storectl", "DEBUG") as logs:
+            renewed = token("gcp", expired | {"cmd-path": "echo", "cmd-args": output})
+        self.assertEqual(renewed, "gcloud")
+        self.assertNotIn("gcloud", "".join(logs.output))
 
         library = Mock()
         sys.modules.update(dict.fromkeys(modules, library))

@@ -425,6 +425,11 @@ class Choice(unittest.TestCase):
         other.intent = replace(other.intent, last_index=2)
         self.refuses("separate clusters", source, other)
 
+    def test_confirmation_does_not_cover_a_source_that_has_lost_writes(self):
+        source, other = node("a", [1, 2], NEW, serves=True), node("b", [1, 3, 4])
+        other.intent = RecoveryRecord("a", 3, ADDRESSES, OLD, 3)
+        self.refuses("separate clusters", source, other)
+
     def test_prompt_names_only_real_losses(self):
         found = Inventory([node("a", [1]), node("b", [1, 2])], {}, {})
         self.assertRegex(recover.prompt(plan.make(found, "a"), found), "loses are discarded")

@@ -82,6 +82,24 @@ check_finds('a stale GIN index', 'store.resources_labels', stale('resources_labe
 	qr/^state \s resources_labels$/x);
 check_finds('a stale table', 'store.resources', stale('resources'), qr/^state/x);
 
+# An operator may have left these on after rescuing another table.
+for my $setting (qw(ignore_checksum_failure zero_damaged_pages))
+{
+	my $file = file_of($node, 'store.events_0');
+	my $original;
+
+	set($node, $setting, 'on');
+	while_stopped($node, sub { $original = slurp_file($file); flip_bit($file, 1) });
+	StoreCluster::has_problem($node, 'data_damaged', "$setting hides no bad page from the check",
+		message => qr/invalid \s page \s in \s block \s 1\b/x);
+	await_detached($node);
+	set($node, $setting, 'off');
+	while_stopped($node, sub { write_at($file, 0, $original) });
+	await_detached($node);
+	sql($node, 'SELECT store.keep_identity()');
+	await($node, 'SELECT store.barrier() > 0');
+}
+
 # GIN would loop on this page forever, and nothing could interrupt it.
 set($node, 'store.check_interval', 0);
 my $labels = file_of($node, 'store.resources_labels');
@@ -146,7 +164,8 @@ sql($node, "$INSIST DELETE FROM store.raft_log_0"
 is(sql($node, $FINDINGS), 'log -', 'a gap in the log is found');
 StoreCluster::has_problem($node, 'log_damaged', 'and stops the running member');
 await_detached($node);
-is((StoreCluster::sqlstate($node, 'SELECT store.keep_identity()'))[0], '55000', 'for good');
+like(join(' ', StoreCluster::sqlstate($node, 'SELECT store.keep_identity()')),
+	qr/^55000 .* Raft \s log \s is \s corrupt/sx, 'for good');
 
 # The files of the check and the damage log have checksums.
 while_stopped($node, sub { write_at($node->data_dir . "/store_$_", 1, 'garbage')

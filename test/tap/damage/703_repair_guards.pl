@@ -3,7 +3,8 @@
 use strict;
 use warnings;
 
-use Damage qw(sql await set file_of flip_bit while_stopped fill await_check await_repair);
+use Damage qw(sql await set file_of flip_bit while_stopped fill await_check await_detached
+  await_repair);
 use PostgreSQL::Test::Utils;
 use StoreCluster;
 use Test::More;
@@ -141,6 +142,25 @@ keeps_data($one, 'repair_refused', qr/another \s cluster/x, 'after a recovery');
 sql($_, "SELECT store.rejoin('@{[ $cluster->address($three) ]}')") for $one, $two;
 $cluster->is_verified('the operator rebuilds them');
 is(sql($one, 'SELECT count(*) FROM store.keys'), 30, 'with all keys');
+
+# Between its removal and its return, a member under repair is not in the membership.
+$leader = $cluster->wait_for_leader;
+my $APPROVE = q{SELECT store_internal.raft_approve_repair(cluster_id, '%s', true)
+	FROM store.status};
+ok(await($leader, sprintf $APPROVE, 'absent'), 'the leader approves one repair');
+like((StoreCluster::sqlstate($leader, sprintf $APPROVE, $one->name))[1],
+	qr/"absent" \s is \s being \s repaired/x, 'and postpones a second');
+
+# Mending its index must not give a vote to a member that lacks acknowledged writes.
+set($one, 'store.auto_repair', 'off');
+my $index = file_of($one, 'store.events_0_by_time');
+$_->stop for $two, $three;
+sql($one, "$INSIST UPDATE store.raft_state SET shut_out = 'it has not caught up with its cluster'");
+while_stopped($one, sub { flip_bit($index, 1) });
+await_detached($one);
+sql($one, 'REINDEX INDEX store.events_0_by_time');
+like((StoreCluster::sqlstate($one, 'SELECT store.keep_identity()'))[1],
+	qr/identity \s of \s a \s fenced/x, 'a member that was catching up cannot resume');
 $cluster->has_no_crashes('no process ended by a signal');
 
 done_testing();

@@ -80,4 +80,13 @@ ok(!has_database('a'), 'the database that init created is dropped');
 ok(has_database('b'), 'unless it has other objects');
 ok(has_database('c'), 'one that existed before is kept');
 
+# Objects that depend on nothing also count.
+local $ENV{PYTHONPATH} = "$ENV{TESTDIR}/contrib/storectl";
+my (undef, $has_objects) = capture(qw(/usr/bin/python3 -Bc),
+	'from storectl.host.removal import HAS_OBJECTS; print(HAS_OBJECTS)');
+sql('a', 'CREATE DATABASE k TEMPLATE template0');
+is(sql('a', $has_objects, 'k'), 'f', 'a new database has no objects');
+like(sql('a', "BEGIN; $_; $has_objects; ROLLBACK", 'k'), qr/^t$/mx, "but has one after $_")
+  for 'CREATE SCHEMA mine', 'SELECT lo_create(0)', 'CREATE PUBLICATION mine';
+
 done_testing();

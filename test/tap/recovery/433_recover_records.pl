@@ -4,7 +4,8 @@
 use strict;
 use warnings;
 
-use InitCluster qw(deploy crash start sql await catch_up);
+use InitCluster qw(deploy port crash start sql await catch_up);
+use IPC::Run;
 use PostgreSQL::Test::Utils;
 use StoreCluster;
 use Storectl qw(capture succeeds fails);
@@ -55,8 +56,21 @@ sub verdict
 	return $out =~ /^--from a (.*\n(?: .*\n)*)/m ? $1 : $err;
 }
 
-# The recovered cluster has all records, but none of the log entries.
+# The statement of a killed run goes on in the server.
 catch_up(@names);
+my $RUNNING = q{FROM pg_stat_activity WHERE wait_event = 'PgSleep'};
+my $earlier = IPC::Run::start(
+	[   qw(psql -X -h), $top, '-p', port('b'), '-d',
+		q{dbname=postgres application_name='storectl recover'},
+		'-c', 'SELECT store.barrier(), pg_sleep(3600)'
+	], '>&', \my $ignored);
+await('b', "SELECT count(*) = 1 $RUNNING");
+like((capture(qw(storectl recover --yes --timeout 1)))[2], qr/another .* is still running/,
+	'a recovery waits for the statement of an earlier one');
+sql('b', "SELECT pg_cancel_backend(pid) $RUNNING");
+$earlier->finish;
+
+# The recovered cluster has all records, but none of the log entries.
 add_records('a', 1);
 put('between');
 add_records('a', 2);
