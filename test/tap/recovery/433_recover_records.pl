@@ -58,11 +58,11 @@ sub verdict
 
 # The statement of a killed run goes on in the server.
 catch_up(@names);
-my $RUNNING = q{FROM pg_stat_activity WHERE wait_event = 'PgSleep'};
+my $RUNNING = q{FROM pg_stat_activity WHERE query ~ '^SELECT store.watch' AND state = 'active'};
 my $earlier = IPC::Run::start(
 	[   qw(psql -X -h), $top, '-p', port('b'), '-d',
 		q{dbname=postgres application_name='storectl recover'},
-		'-c', 'SELECT store.barrier(), pg_sleep(3600)'
+		'-c', q{SELECT store.watch(store.barrier(), kind => 'Absent', timeout => '1h')}
 	], '>&', \my $ignored);
 await('b', "SELECT count(*) = 1 $RUNNING");
 like((capture(qw(storectl recover --yes --timeout 1)))[2], qr/another .* is still running/,
