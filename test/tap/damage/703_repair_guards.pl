@@ -128,12 +128,16 @@ ok(await_repair($one, 2), 'store.rejoin() closes the case');
 $cluster->is_verified('three members are verified again');
 my @files = map { file_of($_, 'store.keys') } $one, $two;
 my $id = sql($three, 'SELECT cluster_id FROM store.status');
+
+# A repair names its obstacle only after that member has stopped waiting for a leader.
+set($three, 'store.request_timeout', '2s');
 $_->stop for $cluster->nodes;
 flip_bit($_, 0) for @files;
 $_->start for $one, $two;
 StoreCluster::has_problem($_, 'data_damaged', $_->name . ' stops') for $one, $two;
 $three->start;
 keeps_data($_, 'repair_waiting', qr/storectl \s recover/x, 'a damaged majority') for $one, $two;
+set($three, 'store.request_timeout', '1min');
 is(sql($three, 'SELECT count(*) FROM store.check_integrity()'), 0, 'the sound copy is intact');
 
 await($three, q{SELECT count(*) = 2 FROM store.members WHERE last_error IS NOT NULL});
