@@ -44,6 +44,9 @@ bench_enter()
 	exit $status
 }
 
+# Make's arguments for an earlier release, which does not compile as C23, the compiler's default.
+EARLIER_RELEASE=(WERROR= COPT=-std=gnu17)
+
 # Settings for each server, store or not.
 bench_settings()
 {
