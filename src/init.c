@@ -11,6 +11,7 @@
  */
 #include "common/store.h"
 
+#include "cluster/bloat.h"
 #include "cluster/damage_log.h"
 #include "common/hook_bypass.h"
 #include "ipc/answer_data.h"
@@ -70,7 +71,7 @@ static const SharedMemory *const memory[] = {
 	&lease_clock_memory, &lease_sightings_memory, &token_secret_memory, &endpoint_memory,
 	&recent_events_memory,
 	&recent_changes_memory, &callers_memory, &check_status_memory, &damage_log_memory,
-	&local_commits_memory, &logins_memory, &access_requests_memory
+	&local_commits_memory, &logins_memory, &access_requests_memory, &bloat_memory
 };
 
 static Size

@@ -16,7 +16,8 @@
  * Only sessions are stopped.  Rolling back a prepared transaction or dropping a slot
  * loses data, so that is left to the operator.
  *
- * The charges are private to the apply worker, and restart from zero with it.
+ * Only the apply worker uses the charges.  They are in shared memory because an election can
+ * restart it, and a holder must not get a new allowance each time.
  *
  * Copyright (c) 2026, store contributors
  *
@@ -28,10 +29,10 @@
 #include "common/clock.h"
 #include "executor/spi.h"
 #include "ipc/worker.h"
+#include "miscadmin.h"
 #include "pgstat.h"
 #include "storage/table_writer.h"
 #include "utils/builtins.h"
-#include "utils/memutils.h"
 
 #define CHECK_MS	1000
 
@@ -77,27 +78,57 @@ typedef struct Holder
 	uint64		exceeded_ms;	/* since when it is over the limit, or 0 */
 } Holder;
 
+typedef struct Holders
+{
+	uint64		count;
+	Holder		all[FLEXIBLE_ARRAY_MEMBER];	/* room for MaxBackends */
+} Holders;
+
 /* As of the last check. */
-static Holder *holders;
-static uint64 n_holders;
+static Holders *holders;
 static uint64 checked_bytes;
 static uint64 checked_ms;
 
 /* Whether to check even without writes.  An earlier worker may have left a report. */
 static bool is_watching = true;
 
+const SharedMemory bloat_memory = {
+	.name = "store bloat",
+	.address = (void **) &holders,
+	.size = sizeof(Holders),
+	.per_backend = sizeof(Holder)
+};
+
 static Holder
 find_holder(const char *identity)
 {
 	Holder		holder = {.first_bytes = checked_bytes, .first_ms = checked_ms};
 
-	for (uint64 i = 0; i < n_holders; i++)
+	for (uint64 i = 0; i < holders->count; i++)
 	{
-		if (strcmp(holders[i].identity, identity) == 0)
-			return holders[i];
+		if (strcmp(holders->all[i].identity, identity) == 0)
+			return holders->all[i];
 	}
 	strlcpy(holder.identity, identity, sizeof(holder.identity));
 	return holder;
+}
+
+static int
+compare_ages(const void *a, const void *b)
+{
+	uint64		first = ((const Holder *) a)->first_ms;
+	uint64		second = ((const Holder *) b)->first_ms;
+
+	return (first > second) - (first < second);
+}
+
+/* Prepared transactions and slots can exceed the room.  The oldest holders retain the most. */
+static void
+remember_holders(Holder *found, uint64 count)
+{
+	qsort(found, count, sizeof(Holder), compare_ages);
+	holders->count = Min(count, (uint64) MaxBackends);
+	memcpy(holders->all, found, holders->count * sizeof(Holder));
 }
 
 static void
@@ -121,8 +152,8 @@ measure_dead_bytes(uint64 limit)
 	bool		matters = false;
 	bool		isnull;
 
-	for (uint64 i = 0; i < n_holders; i++)
-		matters |= checked_bytes - holders[i].first_bytes > Min(limit / 2, REPORT_BYTES);
+	for (uint64 i = 0; i < holders->count; i++)
+		matters |= checked_bytes - holders->all[i].first_bytes > Min(limit / 2, REPORT_BYTES);
 	if (!matters || !pgstat_track_counts)
 		return PG_UINT64_MAX;
 	if (SPI_execute(DEAD_BYTES_QUERY, true, 1) != SPI_OK_SELECT)
@@ -148,7 +179,7 @@ describe(uint64 row, uint64 bytes, uint64 age_ms)
 static void
 charge_holders(uint64 limit, uint64 existing)
 {
-	Holder	   *found = MemoryContextAlloc(TopMemoryContext, SPI_processed * sizeof(Holder));
+	Holder	   *found = palloc(SPI_processed * sizeof(Holder));
 	Problem    *problem = NULL;
 	uint64		worst = 0;
 
@@ -176,10 +207,7 @@ charge_holders(uint64 limit, uint64 existing)
 		found[i] = holder;
 	}
 	status_publish_problem(PROBLEM_BLOAT, problem);
-	if (holders != NULL)
-		pfree(holders);
-	holders = found;
-	n_holders = SPI_processed;
+	remember_holders(found, SPI_processed);
 }
 
 long
@@ -201,6 +229,7 @@ bloat_tend(void)
 	if (bloat_sleep_ms() != 0)
 		return;
 	checked_ms = monotonic_ms();
+	table_writer_share_dead_bytes();
 	checked_bytes = table_writer_dead_bytes();
 	worker_begin("looking for long transactions");
 	SPI_connect();

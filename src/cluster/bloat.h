@@ -8,7 +8,9 @@
 #ifndef STORE_BLOAT_H
 #define STORE_BLOAT_H
 
-#include "common/store.h"
+#include "common/shared_memory.h"
+
+extern const SharedMemory bloat_memory;
 
 /* Run the check if it is due.  For the apply worker, between its transactions. */
 extern void bloat_tend(void);

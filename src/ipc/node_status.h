@@ -207,7 +207,7 @@ typedef struct SharedProgress
 	/* see deletion_status.h */
 	pg_atomic_uint64 deletion;
 
-	/* size of the rows that deletion workers have deleted; see table_writer_dead_bytes() */
+	/* size of the dead rows that the workers have shared; see table_writer_dead_bytes() */
 	pg_atomic_uint64 dead_bytes;
 
 	/*

@@ -78,17 +78,27 @@ write_until('a warning',
 write_key(100) for 1 .. 12;
 write_key(0);
 
+# An election can restart the apply worker.  Each check changes the age in the message.
+sub next_check
+{
+	my $message = sql($node, $HEALTH);
+
+	return write_until('the next check',
+		sub { was_stopped($old) || sql($node, $HEALTH) ne $message });
+}
+next_check() for 1 .. 2;
+sql($node, q{SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity
+	WHERE backend_type = 'store apply worker'});
+write_key(0);
+next_check();
+like(sql($node, $HEALTH), qr/retains \s [12]\d{3} \s kB/x,
+	'a holder keeps its charge when the apply worker restarts');
+
 # This query is charged only with the small writes that follow.
 sql($node, 'SELECT pg_advisory_lock(1)');
 my $recent = start('postgres', 'SELECT pg_advisory_lock(1)', 'advisory');
 
-# Each check changes the age in the message.
-for (1 .. 3)
-{
-	my $message = sql($node, $HEALTH);
-
-	write_until('the next check', sub { was_stopped($old) || sql($node, $HEALTH) ne $message });
-}
+next_check() for 1 .. 3;
 ok(!was_stopped($old), 'a transaction over the limit continues for store.max_apply_delay');
 
 configure($node, 'store.max_apply_delay', '10ms');
