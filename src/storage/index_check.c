@@ -3,8 +3,8 @@
  * index_check.c
  *	  Checking that an index is well-formed, and has the rows of its table.
  *
- * B-trees are left to amcheck.  Its library is called directly, so that its extension need
- * not be created in the user's database.  It does not check a GIN index against its table.
+ * B-trees are mostly left to amcheck.  Its library is called directly, so that its extension
+ * need not be created in the user's database.  It does not check a GIN index against its table.
  *
  * Copyright (c) 2026, store contributors
  *
@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "access/gin_private.h"
+#include "access/nbtree.h"
 #include "catalog/pg_am.h"
 #include "catalog/pg_type.h"
 #include "common/compat.h"
@@ -35,11 +36,49 @@ index_check_has_amcheck(void)
 	return access(psprintf("%s/amcheck.so", pkglib_path), R_OK) == 0;
 }
 
+static BlockNumber
+read_btree_root(Relation index)
+{
+	Buffer		buffer = _bt_getbuf(index, BTREE_METAPAGE, BT_READ);
+	BlockNumber root = BTPageGetMeta(BufferGetPage(buffer))->btm_root;
+
+	_bt_relbuf(index, buffer);
+	return root;
+}
+
+/*
+ * After a lost write, the metapage can lead to a former root.  Searches still succeed, and
+ * amcheck notices it only with a lock against writers, but the next page split fails.
+ *
+ * A root that splits is marked as incomplete until the metapage has changed.
+ */
+static void
+check_btree_root(Relation index)
+{
+	BlockNumber root = read_btree_root(index);
+	Buffer		buffer;
+	BTPageOpaque page;
+	bool		is_root;
+
+	if (root == P_NONE)
+		return;
+	buffer = _bt_getbuf(index, root, BT_READ);
+	page = BTPageGetOpaque(BufferGetPage(buffer));
+	is_root = P_ISROOT(page) || P_INCOMPLETE_SPLIT(page);
+	_bt_relbuf(index, buffer);
+	if (!is_root && read_btree_root(index) == root)
+		ereport(ERROR,
+				(errcode(ERRCODE_INDEX_CORRUPTED),
+				 errmsg("metapage of index \"%s\" leads to block %u, which is not its root",
+						RelationGetRelationName(index), root)));
+}
+
 static void
 check_btree(Relation index)
 {
 	static PGFunction bt_index_check = NULL;
 
+	check_btree_root(index);
 	if (bt_index_check == NULL && index_check_has_amcheck())
 		bt_index_check = (PGFunction) load_external_function("$libdir/amcheck", "bt_index_check",
 															 true, NULL);
