@@ -36,41 +36,47 @@ index_check_has_amcheck(void)
 	return access(psprintf("%s/amcheck.so", pkglib_path), R_OK) == 0;
 }
 
-static BlockNumber
-read_btree_root(Relation index)
+static BTMetaPageData
+read_btree_meta(Relation index)
 {
 	Buffer		buffer = _bt_getbuf(index, BTREE_METAPAGE, BT_READ);
-	BlockNumber root = BTPageGetMeta(BufferGetPage(buffer))->btm_root;
+	BTMetaPageData meta = *BTPageGetMeta(BufferGetPage(buffer));
 
 	_bt_relbuf(index, buffer);
-	return root;
+	return meta;
 }
 
 /*
- * After a lost write, the metapage can lead to a former root.  Searches still succeed, and
- * amcheck notices it only with a lock against writers, but the next page split fails.
+ * Searches begin at the fast root, the lowest page that is alone on its level.  After a lost write,
+ * the metapage can lead to a page that has split since, and amcheck accepts that.  The next split
+ * can then fail, and searches miss rows if the page was reused.  The true root needs no check of
+ * its own, because it cannot split before the fast root does.
  *
- * A root that splits is marked as incomplete until the metapage has changed.
+ * A fast root that splits is marked as incomplete until the metapage has changed.  Both change
+ * under its lock, so we read the metapage again under that lock.
  */
 static void
 check_btree_root(Relation index)
 {
-	BlockNumber root = read_btree_root(index);
+	BTMetaPageData meta = read_btree_meta(index);
 	Buffer		buffer;
 	BTPageOpaque page;
 	bool		is_root;
+	bool		has_moved;
 
-	if (root == P_NONE)
+	if (meta.btm_fastroot == P_NONE)
 		return;
-	buffer = _bt_getbuf(index, root, BT_READ);
+	buffer = _bt_getbuf(index, meta.btm_fastroot, BT_READ);
 	page = BTPageGetOpaque(BufferGetPage(buffer));
-	is_root = P_ISROOT(page) || P_INCOMPLETE_SPLIT(page);
+	is_root = page->btpo_level == meta.btm_fastlevel && P_LEFTMOST(page) &&
+		(P_RIGHTMOST(page) || P_INCOMPLETE_SPLIT(page));
+	has_moved = read_btree_meta(index).btm_fastroot != meta.btm_fastroot;
 	_bt_relbuf(index, buffer);
-	if (!is_root && read_btree_root(index) == root)
+	if (!is_root && !has_moved)
 		ereport(ERROR,
 				(errcode(ERRCODE_INDEX_CORRUPTED),
 				 errmsg("metapage of index \"%s\" leads to block %u, which is not its root",
-						RelationGetRelationName(index), root)));
+						RelationGetRelationName(index), meta.btm_fastroot)));
 }
 
 static void

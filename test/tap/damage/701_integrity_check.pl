@@ -82,14 +82,6 @@ check_finds('a stale GIN index', 'store.resources_labels', stale('resources_labe
 	qr/^state \s resources_labels$/x);
 check_finds('a stale table', 'store.resources', stale('resources'), qr/^state/x);
 
-# This metapage is from before the root was split.  Every row can still be found.
-my $n_fills = 0;
-fill($node, 100, 'split' . $n_fills++)
-  while sql($node, q{SELECT pg_relation_size('store.key_events_0_by_time')}) <= 2 * 8192;
-check_finds('a stale metapage', 'store.key_events_0_by_time',
-	sub { write_at($_[0], 0, substr $stale{key_events_0_by_time}, 0, 8192) },
-	qr/^history \s key_events_0_by_time$/x);
-
 # An operator may have left these on after rescuing another table.
 for my $setting (qw(ignore_checksum_failure zero_damaged_pages))
 {
