@@ -14,6 +14,7 @@
  */
 #include "cluster/recovery.h"
 
+#include "access/xact.h"
 #include "common/clock.h"
 #include "cluster/founding.h"
 #include "cluster/marker.h"
@@ -52,6 +53,9 @@ static struct
 	Membership	membership;
 	Problem		reason;
 }			detached;
+
+/* The latest request of an operator.  It may have been answered. */
+static RequestId served;
 
 static bool
 has_mark(const RaftState *state, const char *mark)
@@ -227,6 +231,7 @@ serve_verb(const QueuedRecord *record)
 
 	if (record->length != sizeof(RecoverRequest))
 		return;
+	served = record->request;
 	switch (request->verb)
 	{
 		case RECOVER_KEEP_IDENTITY:
@@ -686,6 +691,7 @@ recovery_serve(const QueuedRecord *record, const struct raft_update *update)
 
 	if (record->length != sizeof(RecoverRequest))
 		return;
+	served = record->request;
 	if (request->verb == RECOVER_RESET)
 	{
 		if (request_claim(&record->request))
@@ -726,4 +732,20 @@ recovery_serve(const QueuedRecord *record, const struct raft_update *update)
 	founding_begin(record);
 	raft_queue_release();
 	serve_until_decided();
+}
+
+void
+recovery_forward_error(void)
+{
+	ErrorData  *error;
+
+	if (!request_is_waiting(&served))
+		PG_RE_THROW();
+	error = take_error(TopMemoryContext);
+	AbortOutOfAnyTransaction();
+	status_set_stopped();
+	request_refuse(&served, error->sqlerrcode, error->message,
+				   "The raft worker failed while it served this request; see the server log.",
+				   "Remove the cause, and call the function again; completed steps are not repeated.");
+	ReThrowError(error);
 }
