@@ -349,6 +349,45 @@ look_again(void)
 	worker_check();
 }
 
+/*
+ * Rethrow an error that ends this worker, such as a full disk.  The operator who waits for an
+ * answer gets it too, instead of a timeout.
+ */
+static void
+forward_error(void)
+{
+	ErrorData  *error;
+
+	if (!request_is_waiting(&served))
+		PG_RE_THROW();
+	error = take_error(TopMemoryContext);
+	AbortOutOfAnyTransaction();
+	status_set_stopped();
+	request_refuse(&served, error->sqlerrcode, error->message,
+				   "The raft worker failed while it served this request; see the server log.",
+				   "Remove the cause, and call the function again; completed steps are not repeated.");
+	ReThrowError(error);
+}
+
+static void
+serve_requests(void)
+{
+	PG_TRY();
+	{
+		QueuedRecord *record;
+
+		while ((record = raft_queue_next()) != NULL)
+			serve_detached(record);
+		raft_queue_release();
+		founding_tend(&detached.former);
+	}
+	PG_CATCH();
+	{
+		forward_error();
+	}
+	PG_END_TRY();
+}
+
 pg_noreturn static void serve_until_decided(void);
 
 static void
@@ -366,16 +405,11 @@ serve_until_decided(void)
 	MemoryContextSwitchTo(turn_context);
 	for (;;)
 	{
-		QueuedRecord *record;
-
 		worker_check();
 		if (is_unjoined() && damage_is_reported(DAMAGE_ANY) &&
 			!pg_atomic_exchange_u32(&progress->may_need_repair, true))
 			status_wake(WORKER_LAUNCHER);
-		while ((record = raft_queue_next()) != NULL)
-			serve_detached(record);
-		raft_queue_release();
-		founding_tend(&detached.former);
+		serve_requests();
 		if (detached.former.damage != NULL && !founding_is_asked() &&
 			monotonic_ms() - looked_ms > DAMAGE_LOOK_MS)
 		{
@@ -683,8 +717,8 @@ detach(const QueuedRecord *record, const RecoverRequest *request)
 	proc_exit(1);
 }
 
-void
-recovery_serve(const QueuedRecord *record, const struct raft_update *update)
+static void
+serve_active(const QueuedRecord *record, const struct raft_update *update)
 {
 	const RecoverRequest *request = (const RecoverRequest *) record->data;
 	bool		is_alone;
@@ -735,17 +769,15 @@ recovery_serve(const QueuedRecord *record, const struct raft_update *update)
 }
 
 void
-recovery_forward_error(void)
+recovery_serve(const QueuedRecord *record, const struct raft_update *update)
 {
-	ErrorData  *error;
-
-	if (!request_is_waiting(&served))
-		PG_RE_THROW();
-	error = take_error(TopMemoryContext);
-	AbortOutOfAnyTransaction();
-	status_set_stopped();
-	request_refuse(&served, error->sqlerrcode, error->message,
-				   "The raft worker failed while it served this request; see the server log.",
-				   "Remove the cause, and call the function again; completed steps are not repeated.");
-	ReThrowError(error);
+	PG_TRY();
+	{
+		serve_active(record, update);
+	}
+	PG_CATCH();
+	{
+		forward_error();
+	}
+	PG_END_TRY();
 }

@@ -93,10 +93,4 @@ extern bool recovery_is_newest_start(const MessageHeader *header);
 /* Serve QUEUED_RECOVER on a member that runs.  Answers, or leaves for good. */
 extern void recovery_serve(const QueuedRecord *record, const struct raft_update *update);
 
-/*
- * Rethrow an error that ends the raft worker, such as a full disk.  An operator who waits for
- * QUEUED_RECOVER gets it too, instead of a timeout.  Call this in PG_CATCH().
- */
-pg_noreturn extern void recovery_forward_error(void);
-
 #endif							/* STORE_RECOVERY_H */

@@ -881,9 +881,12 @@ stopped(int code, Datum arg)
 	status_set_stopped();
 }
 
-pg_noreturn static void
-run(void)
+void
+store_raft_main(Datum arg)
 {
+	worker_start(WORKER_RAFT, "local");
+	before_shmem_exit(stopped, (Datum) 0);
+
 	MemoryContextSwitchTo(AllocSetContextCreate(TopMemoryContext, "store raft worker",
 												ALLOCSET_DEFAULT_SIZES));
 	open_node();
@@ -892,20 +895,4 @@ run(void)
 	MemoryContextSwitchTo(worker.loop_context);
 	for (;;)
 		run_once();
-}
-
-void
-store_raft_main(Datum arg)
-{
-	worker_start(WORKER_RAFT, "local");
-	before_shmem_exit(stopped, (Datum) 0);
-	PG_TRY();
-	{
-		run();
-	}
-	PG_CATCH();
-	{
-		recovery_forward_error();
-	}
-	PG_END_TRY();
 }
