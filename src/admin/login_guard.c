@@ -20,8 +20,11 @@
 #include "common/compat.h"
 #include "common/release.h"
 #include "ipc/damage.h"
+#include "ipc/node_status.h"
 #include "ipc/worker.h"
 #include "miscadmin.h"
+#include "protocol/cluster_id.h"
+#include "replication/detach_reason.h"
 #include "storage/access_cache.h"
 #include "storage/lmgr.h"
 #include "storage/table_writer.h"
@@ -47,6 +50,18 @@ refuse_login(const char *detail)
 			 errmsg("the cluster does not accept this login of role \"%s\"", login.role),
 			 errdetail_internal("%s", detail),
 			 errdetail_log("%s The client's address is %s.", detail, MyProcPort->remote_host)));
+}
+
+/* The key may be that of a lost member, which must stop if it returns (admin/rivals.c). */
+static void
+refuse_revoked(const char *problem)
+{
+	const NodeStatus *node = status_copy();
+
+	if (node->running && !node->detached && !node->removed &&
+		cluster_id_is_recovered(&node->cluster_id))
+		problem = psprintf("%s " RECOVERED_MARK "%s.", problem, cluster_id_text(&node->cluster_id));
+	refuse_login(problem);
 }
 
 /* A monitor must be able to log in while the table is locked or damaged. */
@@ -79,7 +94,7 @@ finish_login(XactEvent event, void *arg)
 	strlcpy(login.role_id, store_cluster_role, sizeof(login.role_id));
 	login_publish(&login);
 	if ((problem = revocation_list_check(login.keys)) != NULL)
-		refuse_login(problem);
+		refuse_revoked(problem);
 	if (is_managed && can_read_records())
 		access_check_session();
 }

@@ -21,6 +21,10 @@
  * have each other's addresses in store.initial_cluster.  One without a majority of
  * that list stops for one that has a majority, or is later.
  *
+ * Revoked keys.  A successor that has revoked the keys of lost members does not let
+ * them log in, so it names itself in the refusal.  No server whose own key we have
+ * revoked gets that far (transport/revocation_list.h).
+ *
  * Clones.  The first message of a new incarnation fences the earlier one, so a
  * member sends nothing until it has been called at its address (ipc/callers.h).  If
  * it has moved or was removed, no call will come: it then speaks unless a twin
@@ -64,10 +68,10 @@ typedef struct Meeting
 {
 	const Member *member;		/* who should */
 	bool		is_too_old;		/* the server lacks raft_meet() */
-	bool		has_answered;	/* as a joined node; else the rest is unset */
-	pg_uuid_t	cluster_id;
-	bool		has_leader;
+	pg_uuid_t	cluster_id;		/* these two are also set by a refusal that names a cluster */
 	bool		takes_part;
+	bool		has_answered;	/* as a joined node; else the rest is unset */
+	bool		has_leader;
 	uint32		n_voters;
 	const char *our_address;	/* in its membership; NULL: this node is not in it */
 	bool		is_compared;	/* the same cluster, and both logs are readable */
@@ -203,6 +207,20 @@ may_claim(const NodeStatus *node, const Member *member)
 	return member->role == RAFT_VOTER && node->leader != 0 && node->leader != member->id;
 }
 
+static void
+read_refusal(Meeting *meeting, const ErrorData *error)
+{
+	char	   *cluster_id = NULL;
+
+	meeting->is_too_old = error->sqlerrcode == ERRCODE_UNDEFINED_FUNCTION;
+	if (error->sqlerrcode == ERRCODE_SQLCLIENT_UNABLE_TO_ESTABLISH_SQLCONNECTION && error->detail)
+		cluster_id = detach_reason_cluster(error->detail, RECOVERED_MARK);
+	if (cluster_id == NULL)
+		return;
+	meeting->cluster_id = cluster_id_parse(cluster_id);
+	meeting->takes_part = true;
+}
+
 static Meeting
 meet(const NodeStatus *node, const Member *member, bool claims)
 {
@@ -218,7 +236,8 @@ meet(const NodeStatus *node, const Member *member, bool claims)
 										  "SELECT * FROM store_internal.raft_meet($1, $2, $3, $4, $5)",
 										  lengthof(params), params, &error);
 
-	meeting.is_too_old = error != NULL && error->sqlerrcode == ERRCODE_UNDEFINED_FUNCTION;
+	if (error != NULL)
+		read_refusal(&meeting, error);
 	if (error != NULL || peer_value(rows, 0) == NULL)
 		return meeting;
 	meeting.has_answered = true;

@@ -26,10 +26,18 @@ static const struct
 	{DETACHED_BY_OPERATOR, HEALTH_DETACHED_BY_OPERATOR}
 };
 
+char *
+detach_reason_cluster(const char *text, const char *mark)
+{
+	const char *found = strstr(text, mark);
+
+	return found != NULL ? pnstrdup(found + strlen(mark), UUID_TEXT_LENGTH) : NULL;
+}
+
 Problem *
 detach_reason_decode(const char *reason)
 {
-	const char *replaced = strstr(reason, REPLACED_MARK);
+	char	   *successor = detach_reason_cluster(reason, REPLACED_MARK);
 
 	for (int i = 0; i < lengthof(marks); i++)
 	{
@@ -37,9 +45,7 @@ detach_reason_decode(const char *reason)
 			strstr(reason, psprintf(EARLIER_REASON_MARK "%s", marks[i].mark)) != NULL)
 			return problem_make(marks[i].code, reason);
 	}
-	if (replaced != NULL)
-		return problem_of_object(HEALTH_CLUSTER_REPLACED,
-								 pnstrdup(replaced + strlen(REPLACED_MARK), UUID_TEXT_LENGTH),
-								 reason);
+	if (successor != NULL)
+		return problem_of_object(HEALTH_CLUSTER_REPLACED, successor, reason);
 	return problem_make(HEALTH_FENCED, reason);
 }

@@ -31,10 +31,19 @@
 /* The successor's cluster ID follows.  In a refusal by a member, this is quoted further back. */
 #define REPLACED_MARK			"its cluster was replaced by the recovered cluster "
 
+/*
+ * A recovered cluster ends the refusal of a revoked key with this and its ID.  A member of its
+ * predecessor cannot log in to learn it in the usual ways.
+ */
+#define RECOVERED_MARK			"This server is a member of the recovered cluster "
+
 /* This joins a new reason to the one that was stored before. */
 #define EARLIER_REASON_MARK		", and "
 
 /* Decode a stored reason.  One without a mark is another member's refusal. */
 extern Problem *detach_reason_decode(const char *reason);
+
+/* Return the cluster ID that follows a mark in a text, or NULL. */
+extern char *detach_reason_cluster(const char *text, const char *mark);
 
 #endif							/* STORE_DETACH_REASON_H */

@@ -473,11 +473,16 @@ static void
 connection_poll(Connection *connection)
 {
 	PostgresPollingStatusType status = PQconnectPoll(connection->conn);
-	const char *refusal;
+	const char *refusal = revocation_list_check_server(connection->conn);
 
 	/* See connection_socket_changed() */
 	connection->socket_changed = true;
 
+	if (refusal != NULL)
+	{
+		connection_fail(connection, refusal);
+		return;
+	}
 	switch (status)
 	{
 		case PGRES_POLLING_READING:
@@ -487,11 +492,6 @@ connection_poll(Connection *connection)
 			connection->interest = WL_SOCKET_WRITEABLE;
 			break;
 		case PGRES_POLLING_OK:
-			if ((refusal = revocation_list_check_server(connection->conn)) != NULL)
-			{
-				connection_fail(connection, refusal);
-				break;
-			}
 			connection->state = CONNECTION_PREPARING;
 			if (message_stream_init(&connection->stream, connection->conn))
 				connection_flush(connection);

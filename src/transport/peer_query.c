@@ -129,12 +129,13 @@ session_connect(PeerSession *session, const char *conninfo, const char *purpose,
 		status = PQconnectPoll(session->conn);
 		if (status == PGRES_POLLING_FAILED)
 			return libpq_complaint(session);
+		if ((refusal = revocation_list_check_server(session->conn)) != NULL)
+			return pstrdup(refusal);
 	}
 
 	if (PQsetnonblocking(session->conn, 1) != 0)
 		return libpq_complaint(session);
-	refusal = revocation_list_check_server(session->conn);
-	return refusal != NULL ? pstrdup(refusal) : NULL;
+	return NULL;
 }
 
 static void

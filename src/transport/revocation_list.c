@@ -132,10 +132,11 @@ const char *
 revocation_list_check_server(PGconn *connection)
 {
 	const SSL  *ssl = PQsslStruct(connection, "OpenSSL");
+	ConnStatusType status = PQstatus(connection);
 	STACK_OF(X509) *chain;
 	char		keys[CERTIFICATE_KEYS_SIZE];
 
-	if (ssl == NULL)
+	if (ssl == NULL || (status != CONNECTION_AWAITING_RESPONSE && status != CONNECTION_OK))
 		return NULL;
 	chain = SSL_get0_verified_chain(ssl);
 	if (is_in_crl_file(chain, GetConfigOption("ssl_crl_file", false, false)))

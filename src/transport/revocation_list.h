@@ -25,7 +25,11 @@ extern void revocation_list_write(const char *text);
 /* Return why a chain is refused, given its keys (certificate_key.h); or NULL. */
 extern const char *revocation_list_check(const char *keys);
 
-/* The same for the server at the other end of a connection.  This also reads the CRLs. */
+/*
+ * The same for the server at the other end of a connection.  This also reads the CRLs.  Call it
+ * after each PQconnectPoll(), so that a revoked server gets no password, and nothing that it says
+ * is read.
+ */
 extern const char *revocation_list_check_server(PGconn *connection);
 
 #endif							/* STORE_REVOCATION_LIST_H */
