@@ -2,6 +2,7 @@
 
 import os
 import signal
+import socket
 import subprocess
 import tempfile
 import time
@@ -10,11 +11,13 @@ from contextlib import chdir
 from pathlib import Path
 from unittest.mock import Mock, patch
 
+from storectl.bundle import Member
 from storectl.host import creation, server, unfinished
 from storectl.errors import CommandError
 
 (BINDIR,) = server.DEBIAN_ROOT.glob("*/bin")
 VERSION = BINDIR.parent.name
+MEMBER = Member("a", "127.0.0.1", 5442, 5443)
 
 
 def touch(directory, *names):
@@ -25,7 +28,7 @@ def touch(directory, *names):
 
 def open_server(data, others_serve=True):
     confirm = Mock(side_effect=CommandError("not confirmed"))
-    return creation.open_server(data, BINDIR, 5442, confirm, lambda: others_serve)
+    return creation.open_server(data, BINDIR, MEMBER, confirm, lambda: others_serve)
 
 
 class Machine(unittest.TestCase):
@@ -131,6 +134,10 @@ class Guards(Machine):
     def test_data_of_another_cluster_is_kept(self):
         self.add_other_cluster()
         self.assert_configuration_kept("")
+
+    def test_no_cluster_is_created_on_a_used_port(self):
+        with socket.create_server((MEMBER.host, MEMBER.port)):
+            self.assert_refused("listens on port")
 
     def test_missing_volume_is_replaced_only_with_consent(self):
         self.add_other_cluster()

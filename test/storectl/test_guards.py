@@ -276,7 +276,7 @@ class Guards(unittest.TestCase):
                 create_directory=Mock(),
                 open_debian=Mock(),
             ):
-                creation.open_server(None, None, 5432, Mock(), Mock())
+                creation.open_server(None, None, Mock(port=5432), Mock(), Mock())
             self.assertEqual({path.name for path in Path(directory).iterdir()}, names)
 
     def test_uninstall_does_not_choose_among_members(self):

@@ -7,8 +7,10 @@ A backup has only the revocations that preceded it, and a new cluster has none, 
 import hashlib
 import json
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from pathlib import Path
 
+import psycopg2
 from cryptography import x509
 
 from storectl.access import replicated
@@ -17,9 +19,10 @@ from storectl.database import Session
 from storectl.errors import CommandError
 from storectl.files import write_file
 from storectl.output import progress
-from storectl.pki import issuing, pem, signing
+from storectl.pki import expiry, issuing, pem, signing
 
 CREDENTIALS = ("client.crt", "client.key", "server.crt", "server.key")
+HANDSHAKE_SECONDS = 2
 
 
 def key_of(certificate: x509.Certificate) -> str:
@@ -65,6 +68,41 @@ def unrevoke(session: Session, authority: Path, keys: Iterable[str]) -> None:
 
 def revoked_keys(session: Session) -> set[str]:
     return {row["public_key"] for row in session.rows("TABLE store.revoked_certificates")}
+
+
+def refused_keys(session: Session) -> set[str]:
+    """Return the keys that a server refuses, or none if its table is locked or damaged."""
+    with suppress(psycopg2.Error), session.transaction():
+        session.rows("SET LOCAL lock_timeout = '1s'; SET LOCAL store.read_consistency = local")
+        is_known = session.has_extension() and replicated.has_objects(session)
+        if is_known and session.value("SHOW store.certificate_revocation") == "on":
+            return revoked_keys(session)
+    return set()
+
+
+def has_key_among(keys: set[str], host: str, port: int) -> bool:
+    """Tell whether the server at an address presents one of these keys."""
+    if not keys:
+        return False
+    try:
+        text = expiry.server_certificate({"host": host, "port": str(port)}, HANDSHAKE_SECONDS)
+    except OSError:
+        return False
+    return bool(text) and key_of(x509.load_pem_x509_certificate(text)) in keys
+
+
+def check_members(sessions: Iterable[Session]) -> None:
+    """Refuse to rebuild members from each other while one of them is cut off."""
+    refused = {session: refused_keys(session) for session in sessions}
+    for session in refused:
+        keys = set().union(*(refused[other] for other in refused if other is not session))
+        if has_key_among(keys, session.connection.info.host, session.connection.info.port):
+            name = session.value("SHOW store.node_name")
+            raise CommandError(
+                f'"{name}" uses a revoked key, so the members cannot connect to each other',
+                f'Copy its current directory to it, and run "storectl init certs/{name}" there.'
+                " Then repeat this command.",
+            )
 
 
 def lacking(session: Session, bundle: Bundle | None) -> dict[str, str]:

@@ -47,6 +47,8 @@ def not_ready(session: Session) -> str | None:
                 ' If you are moving the member, repeat "storectl member move" instead.'
                 ' If the cluster is gone, run "storectl recover".',
             )
+        if len(session.members()) == 1:
+            raise CommandError(state.message, 'It is the only member. See "storectl status".')
         raise CommandError(state.message, f"Rebuild it with {rebuild}.")
     if state.health != "CRITICAL" and state.is_voter:
         return None
@@ -78,6 +80,9 @@ class Enrollment:
             not session.has_extension()
             or settled_state_of(session, timeout).phase == Phase.UNJOINED
         )
+        # "storectl member" updates a member's setting, but not its installed directory.
+        if not self.needs_access:
+            self.names &= {bundle.name, *member_list.parse(member_list.declared(session))}
         self.donor: Session | None = None  # a voter of the cluster, preferably its leader
         self.voters: list[Session] = []
         self.absent: dict[str, Probe] = {}

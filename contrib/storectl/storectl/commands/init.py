@@ -55,7 +55,7 @@ from storectl.host import (
     startup,
     tuning,
 )
-from storectl.host.server import Server, check_shell_safe
+from storectl.host.server import Server, check_shell_safe, original_user
 from storectl.host.supervisor import Supervisor
 from storectl.output import confirm, progress, report, wait_for, warn
 from storectl.pki import pem, signing
@@ -244,6 +244,15 @@ def find_obstacles(
     return errors
 
 
+def check_key(server: Server, bundle: Bundle, contents: dict[str, bytes]) -> None:
+    """An outdated directory must not replace a member's new key."""
+    session = find_database(server, bundle.database) if server.is_running() else None
+    certificate = pem.parse_certificates(contents["server.crt"], "server.crt")[0]
+    if session and revocation.key_of(certificate) in revocation.refused_keys(session):
+        hint = f'Copy the current directory of "{bundle.name}" to this machine.'
+        raise CommandError("the key of this directory has been revoked", hint)
+
+
 def confirm_trust(
     installed: Path, contents: dict[str, bytes], options: Namespace
 ) -> dict[Path, bytes]:
@@ -259,7 +268,7 @@ def confirm_trust(
     if signing.missing_from(added, dropped) != added:
         risks.append("The certificates of a CA that the member has dropped will regain access.")
     if risks:
-        text = " ".join([*risks, OUTDATED_DIRECTORY])
+        text = " ".join([*risks, "Continue only if this is the current certificate directory."])
         confirm(options, text)
         if options.yes:
             warn(text)
@@ -325,6 +334,29 @@ def merge_installed(source: Bundle, bundle: Bundle, contents: dict[str, bytes]) 
             raise CommandError(f"{source.directory} has a former address of the member", hint)
     members = [source.member if m.name == source.name else m for m in installed.members]
     return replace(bundle, members=members, cluster_id=bundle.cluster_id or installed.cluster_id)
+
+
+def reconcile_members(source: Bundle, installed: Bundle, options: Namespace) -> Bundle:
+    """After the loss of the data, nothing tells which of the two lists is the current one.
+
+    A running cluster corrects a list with surplus members, but a new one would wait for them.
+    """
+    names = {member.name for member in source.members}
+    surplus = [member for member in installed.members if member.name not in names]
+    both = replace(source, members=[*source.members, *surplus])
+    with original_user():
+        if not surplus or has_serving_member(both):
+            return replace(installed, members=both.members)
+    text = (
+        f"This server also knew {', '.join(member.name for member in surplus)}, which"
+        f" {source.directory} does not list. If that directory is outdated, the server can found"
+        " a second cluster."
+    )
+    if not options.dry_run:
+        confirm(options, text)
+    if options.yes or options.dry_run:
+        warn(text)
+    return replace(installed, members=source.members)
 
 
 def issued_at(text: bytes) -> datetime:
@@ -402,7 +434,8 @@ def has_serving_member(source: Bundle) -> bool:
         with suppress(psycopg2.Error):
             session = Session(source.address(member) | source.credentials())
             with closing(session.connection):
-                if session.is_serving():
+                # The peer role may not call store.barrier().
+                if state_of(session).has_leader:
                     return True
     return False
 
@@ -418,6 +451,8 @@ def plan(
     if configuration.is_configured(server):
         installed_id = Bundle.load(bundle.directory).cluster_id
         bundle = merge_installed(source, bundle, contents)
+        if creation.is_new(server):
+            bundle = reconcile_members(source, bundle, options)
     elif not creation.is_new(server):
         check_adoptable(server, bundle)
     contents[DESCRIPTION] = replace(bundle, cluster_id=installed_id).encode()
@@ -465,7 +500,7 @@ def run(options: Namespace) -> Exit:
     server = creation.open_server(
         options.pgdata,
         options.bindir,
-        source.member.port,
+        source.member,
         partial(confirm, options),
         partial(has_serving_member, source),
     )
@@ -475,6 +510,7 @@ def run(options: Namespace) -> Exit:
 
     is_repeat = configuration.is_configured(server)
     if is_repeat:
+        check_key(server, bundle, contents)
         files = confirm_trust(bundle.directory, contents, options) | files
     else:
         confirm_rotation(contents, authorities_in_use, options)

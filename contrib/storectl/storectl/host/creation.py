@@ -4,15 +4,18 @@ A killed initdb or pg_createcluster leaves what looks like a server.  So initdb 
 subdirectory, whose files are then moved up, and pg_createcluster runs under a marker.
 """
 
+import errno
 import os
 import pwd
 import re
 import shutil
+import socket
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 from tempfile import TemporaryFile
 
+from storectl.bundle import Member, is_ip_address
 from storectl.errors import CommandError, Exit
 from storectl.files import sync_directory, write_file
 from storectl.host import configuration, unfinished
@@ -191,15 +194,27 @@ def replace_lost_data(
         (cluster.data / unused).unlink(missing_ok=True)
 
 
+def check_port(member: Member) -> None:
+    """A Debian cluster that cannot start now would take the port at the next boot."""
+    host = member.host if is_ip_address(member.host) else ""
+    family = socket.AF_INET6 if ":" in host else socket.AF_INET
+    try:
+        socket.create_server((host, member.port), family=family).close()
+    except OSError as error:
+        if error.errno == errno.EADDRINUSE:
+            hint = "If that is the server of this member, name its data directory with -D."
+            raise CommandError(f"another program listens on port {member.port}", hint) from None
+
+
 def open_server(
     data: Path | None,
     bindir: Path | None,
-    port: int,
+    member: Member,
     confirm: Callable[[str], None],
     others_serve: Callable[[], bool],
 ) -> Server:
-    """Open a data directory or, without one, the Debian cluster on a port; create it if needed."""
-    data = data and data.resolve()
+    """Open a data directory, or else the Debian cluster on the member's port; create it if needed."""
+    data, port = data and data.resolve(), member.port
     new_name = "store" if port == 5432 else f"store{port}"
     # Any unfinished cluster can make pg_lsclusters fail.
     for marker in debian_configuration_root().glob(f"*/*/{MARKER}"):
@@ -219,6 +234,7 @@ def open_server(
     bindir = find_bindir(bindir, None)
     if shutil.which("pg_lsclusters") is None or bindir.parent.parent != DEBIAN_ROOT:
         raise CommandError("no data directory is given", "Use --pgdata.", Exit.USAGE)
+    check_port(member)
     create_debian(bindir.parent.name, new_name, port)
     return open_debian(bindir.parent.name, new_name)
 
