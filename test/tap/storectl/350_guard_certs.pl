@@ -5,7 +5,7 @@ use warnings;
 
 use File::Copy qw(copy move);
 use PostgreSQL::Test::Utils;
-use Storectl qw(capture succeeds);
+use Storectl qw(capture succeeds fails);
 use StorectlGuards qw(refuses files mode);
 use Test::More;
 
@@ -23,7 +23,7 @@ sub is_valid_for
 }
 
 umask 0;
-succeeds([ @certs, 'a=127.0.0.1', '--client=kube' ], 'certs');
+fails([ @certs, 'a=127.0.0.1', '--client=kube' ], 0, qr/creating a new CA in \Q$certs/, 'certs');
 is(mode("$certs/$_"), 600, "$_ is private") for qw(ca.key admin/client.key a/server.key);
 is(mode($certs), 700, 'the directory of the CA is private');
 is(mode("$certs/admin"), 700, 'a bundle is private');

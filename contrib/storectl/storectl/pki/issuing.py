@@ -17,6 +17,7 @@ from storectl.bundle import (
 from storectl.cluster_id import founding_time
 from storectl.errors import CommandError, Exit
 from storectl.files import write_file
+from storectl.output import progress
 from storectl.pki import pem, signing
 from storectl.pki.handshake import Identity
 
@@ -63,7 +64,10 @@ def plan(request: Request) -> list[Bundle]:
             raise CommandError(f'member "{name}" is not listed in {request.directory}')
     members = list(by_name.values())
     if not members:
-        hint = 'List them, as in "storectl certs a=10.0.0.1 b=10.0.0.2 c=10.0.0.3".'
+        hint = (
+            "Name the directory of your CA with -d. For a new cluster, list its members, as in"
+            ' "storectl certs a=10.0.0.1 b=10.0.0.2 c=10.0.0.3".'
+        )
         raise CommandError(f"{request.directory} lists no members", hint, Exit.USAGE)
 
     clients = sorted({*request.clients, *(b.name for b in existing if b.name == b.role)})
@@ -159,6 +163,7 @@ def save_authority(authority: signing.Authority, directory: Path) -> None:
         raise CommandError(message, f"Use {directory.resolve()}.")
     directory.mkdir(mode=0o700, parents=True, exist_ok=True)
     if not (directory / "ca.key").exists():
+        progress(f"creating a new CA in {directory.absolute()}")
         write_file(directory / "ca.key", pem.encode_key(authority.key))
     path = directory / "ca.crt"
     if not path.exists() or pem.public_part(path.read_bytes()) != authority.trust:
