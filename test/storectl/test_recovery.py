@@ -88,7 +88,7 @@ def answer(name, cluster=OLD, *, plan=None, members="abc", phase="active", **sta
     voter = {"connected": False, "role": "voter", "node_id": None}
     rows = {n: voter | {"address": ADDRESSES[n], "is_self": n == name} for n in members}
     status = MemberState(name, phase, cluster_id=cluster, **state)
-    session = Mock(**{"value.return_value": None})
+    session = MagicMock(**{"value.return_value": None})
     return Node(session, status, name, 1, rows, ADDRESSES, operations.Records(plan))
 
 
@@ -193,6 +193,24 @@ class Surveys(unittest.TestCase):
         with patch("storectl.cluster.member_list.declare") as declare:
             Enrollment.update_member_list(job)
         declare.assert_called_once_with(own, "b=b:1,a=a:1")
+
+    def test_init_does_not_wait_for_removed_members(self):
+        members = [Member(name, name, 1, 2) for name in "abc"]
+        installed = Bundle(Path("a"), "a", "peer", "postgres", members, OLD)
+        session = Mock(**{"value.return_value": "a=a:1"})
+        with (
+            patch.object(Bundle, "load", return_value=installed),
+            patch("storectl.cluster.enrollment.settled_state_of"),
+        ):
+            self.assertEqual(Enrollment(session, installed, installed, Mock(), 0).names, {"a"})
+
+    def test_unfinished_move_is_named(self):
+        survey = survey_of(answer("a", leader="a", role="leader"), answer("b"), answer("c"))
+        diagnosis = Diagnosis(survey, Commands(survey, "", None))
+        survey.listed = dict(ADDRESSES)
+        self.assertIsNone(diagnosis.of_moves())
+        survey.listed["c"] = Address("new", 5432)
+        self.assertRegex(diagnosis.of_moves(), "storectl member move c=new:5432$")
 
     def test_moved_member_alone_is_not_told_to_recover(self):
         survey = survey_of(moved := answer("a"))
@@ -322,6 +340,10 @@ class Choice(unittest.TestCase):
 
     def test_serving_cluster_discards_no_stranger(self):
         self.refuses("serves clients", node("a", [1], serves=True), node("b", [], OTHER))
+
+    def test_neither_of_two_serving_clusters_is_advised(self):
+        recovered, old = node("a", [1], NEW, serves=True), node("b", [1, 2], serves=True)
+        self.refuses("separate clusters", recovered, old)
 
     def test_serving_cluster_is_not_replaced(self):
         nodes = node("a", [1], serves=True), node("b", [1, 2], state="detached")
@@ -718,6 +740,7 @@ class Neighbors(unittest.TestCase):
 
         self.assertIn("member replace", hint(False, True, True))
         self.assertNotIn("member replace", hint(False, True, None))
+        self.assertIn("storectl status", hint(False))
 
     def test_status_prints_no_password(self):
         commands = Commands(Mock(bundle=None), "host=a password=hunter2 sslpassword=hunter3", None)

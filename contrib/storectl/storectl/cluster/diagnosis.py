@@ -47,7 +47,10 @@ PERMANENT = ("amcheck_missing", "checksums_off")
 # except those of "integrity", which are the members' own.
 KINDS = {
     "access": ("query_failed",),
-    "certificate": ("certificate_expired", "certificate_expiring", "revocation_missing"),
+    "certificate": (
+        *("certificate_expired", "certificate_expiring"),
+        *("certificate_revoked", "revocation_missing"),
+    ),
     "fork": ("history_forked", UNDECIDED),
     "grants": ("grants_differ",),
     "integrity": (*SAFEGUARDS, *DAMAGED, "damage_recurs", "repair_waiting", "repairing"),
@@ -74,6 +77,7 @@ RUNBOOKS = {
     "renew-certificates.md": ("certificate_expired", "certificate_expiring"),
     "replace-member.md": ("extension_missing", "member_unreachable"),
     "restore.md": ("directory_of_other_cluster",),
+    "security.md": ("certificate_revoked",),
 }
 # The same for problems that only a member reports.
 MEMBER_RUNBOOKS = {
@@ -172,6 +176,7 @@ class Diagnosis:
         self.places = self.find_places()
         # A recovery must reach the same servers as this survey.
         self.recover = commands.here("recover")
+        self.comparison = commands.here("recover", "--dry-run", "--from", self.reference.name)
         if survey.named and self.peers and survey.named[0] not in self.peers:
             commands.enter_at(survey.address_of(self.reference))
 
@@ -210,7 +215,7 @@ class Diagnosis:
         return [*self.differences(), *self.safeguards()]
 
     def differences(self) -> list[Finding]:
-        found = [*self.certificates(), *self.unreachable(), *self.operations()]
+        found = [*self.certificates(), *self.revoked(), *self.unreachable(), *self.operations()]
         # An operation explains the other differences, and repairing those would work against it.
         if any(each.is_confirmed or each.is_orphaned for each in self.survey.unfinished):
             return found
@@ -286,6 +291,18 @@ class Diagnosis:
             yield Finding(place.name, code, message, renew, advice=advice)
             yield Finding(place.name, code, message, init, place.address.host)
 
+    def revoked(self) -> Iterator[Finding]:
+        """Such a member is cut off from the others, so a healthy one needs no check."""
+        places = [place for place in self.places if place.node and place.node.state.health != "OK"]
+        if not places or len(self.places) == 1:
+            return
+        keys = set().union(*(revocation.refused_keys(node.session) for node in self.peers))
+        for place in places:
+            name, host = place.name, place.address.host
+            if self.is_wanted(name) and revocation.has_key_among(keys, *place.address):
+                message = f'"{name}" uses a revoked key'
+                yield Finding(name, "certificate_revoked", message, self.commands.init(name), host)
+
     def unreachable(self) -> Iterator[Finding]:
         commands = self.commands
         may_admit = self.has_leader and all(each.has_founded for each in self.survey.unfinished)
@@ -301,7 +318,7 @@ class Diagnosis:
             drop = commands.here("member", "remove", name)
             advice = f"If the machine is gone: {move}"
             if not is_member:
-                advice += f" To do without it: {drop}"
+                advice += f"\nTo do without it: {drop}"
             if not self.has_leader:
                 advice = "If its disk is lost, first restore the quorum." if is_member else ""
             if probe.error is not None and getattr(probe.error, "pgcode", None):
@@ -479,9 +496,9 @@ class Diagnosis:
         if state.problem("join_required"):
             advice = "It does not join by itself."
         if state.problem("repair_refused"):
-            advice += f" First see which writes only it has: {self.recover} --dry-run."
+            advice += f" First see which writes only it has: {self.comparison}"
         if name not in self.members:
-            advice += f" To do without it: {self.commands.here('member', 'remove', name)}"
+            advice += f"\nTo do without it: {self.commands.here('member', 'remove', name)}"
         message = f'"{name}" is not a voter: it is {state.phase if state.is_out else state.role}'
         return Finding(name, "member_not_voting", message, self.admission(place), None, advice)
 
@@ -492,7 +509,7 @@ class Diagnosis:
             f" {self.admission(place)}"
         )
         if is_foreign:
-            advice = f"First see which writes only it has: {self.recover} --dry-run. {advice}"
+            advice = f"First see which writes only it has: {self.comparison}\n{advice}"
         code = "second_cluster" if is_foreign else "member_not_voting"
         message = f'"{place.name}" is not a member of cluster {self.cluster_id}'
         return Finding(place.name, code, message, advice=advice)
@@ -543,12 +560,21 @@ class Diagnosis:
             )
             yield Finding(name, "directory_of_other_cluster", message, advice=advice)
         elif faults := self.faults_of(self.survey.listed):
-            yield Finding(name, "directory_outdated", f"{bundle.directory} {faults}", command)
+            message = f"{bundle.directory} {faults}"
+            yield Finding(name, "directory_outdated", message, command, advice=self.of_moves())
         else:
             with suppress(Error):
                 if keys := revocation.lacking(self.reference.session, bundle):
                     message = f"the cluster accepts {len(keys)} keys that were revoked"
                     yield Finding(name, "revocation_missing", message, command)
+
+    def of_moves(self) -> str | None:
+        """A move changes the directory first, and "member sync" does not take that back."""
+        for name, address in self.survey.listed.items():
+            if self.members.get(name, {"address": address})["address"] != address:
+                move = self.commands.here("member", "move", self.commands.entry(name, address))
+                return f'If you are moving "{name}", run "storectl init" there instead, then: {move}'
+        return None
 
     def grants(self) -> Iterator[Finding]:
         for node in self.peers:

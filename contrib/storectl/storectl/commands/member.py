@@ -147,9 +147,10 @@ class Change:
         others = self.members()[0].values() if target else []
         return access.warn_of_drift(self.session, others)
 
-    def check_roles(self, target: Session | None) -> None:
-        """Ask now, so that a refusal leaves everything as it was."""
+    def check_access(self, target: Session | None) -> None:
+        """Check now, so that a refusal leaves everything as it was."""
         if target:
+            revocation.check_members([self.session, target])
             wanted = access.export(self.session).rows
             access.check_role_clashes(target, wanted, partial(confirm, self.options))
 
@@ -239,7 +240,7 @@ def add(options: Namespace) -> Exit:
         if len(target.members()) > 1 or target.value(query):
             raise CommandError("cannot join: that server has the data of another cluster", hint)
     has_more = change.compare_grants(target)
-    change.check_roles(target)
+    change.check_access(target)
     if has_more:
         confirm(options, access.MORE_ACCESS)
     change.record(member)
@@ -308,7 +309,7 @@ def replace(options: Namespace) -> Exit:
     confirm(options, text)
     if loss and options.yes:
         warn(text)
-    change.check_roles(target)
+    change.check_access(target)
     if target is None or (member and not change.is_at(member)):
         change.evict()
     if change.authority and change.current and member and not change.is_at(member):

@@ -5,8 +5,8 @@
   storectl recover
 
 Founds a new cluster from one member and rebuilds the others.  Without --from, it
-chooses a member only if that loses nothing that a reachable member has.  It never
-replaces a cluster that serves, and returns to a replaced one only with --from.  The
+chooses a member only if that loses nothing that a reachable member has.  It founds
+no cluster while one serves, and returns to a replaced one only with --from.  The
 command needs a superuser.  If it is interrupted, repeat it.  Exits with 4 if members
 are still missing afterwards.
 """
@@ -315,6 +315,8 @@ def recover(request: Request, result: Row) -> Exit:
     access.warn_of_drift(chosen.source.session, [node.session for node in chosen.rebuilt])
     if request.is_dry_run:
         return Exit.OK
+    if chosen.rebuilt:
+        revocation.check_members(node.session for node in (chosen.source, *chosen.rebuilt))
     # Members can write or return until they are stopped, so compare again after each step.
     confirmed = None
     while chosen.founds or chosen.rebuilt or chosen.abandoned or chosen.given_up:

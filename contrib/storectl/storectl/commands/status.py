@@ -154,8 +154,8 @@ def print_findings(findings: list[Finding]) -> None:
             progress(printable(f"hint: {f'on {host}, ' if host else ''}run: {command}"))
         if host:
             progress("hint: First copy the directory there. Add -D if the server was set up so.")
-        if advice:
-            progress(printable(f"hint: {advice}"))
+        for line in advice.split("\n") if advice else []:
+            progress(printable(f"hint: {line}"))
 
 
 def print_runbooks(findings: list[Finding], rows: list[Row]) -> None:
@@ -192,6 +192,7 @@ def run(options: Namespace) -> Exit:
     print_runbooks(findings, rows)
     # The other commands work on files, and do not log in with this role.
     logs_in = any(f.command and not f.host and f.kind != "certificate" for f in findings)
+    logs_in |= any("storectl member" in (finding.advice or "") for finding in findings)
     if logs_in and not survey.reference.session.is_superuser():
         progress(f"hint: This role cannot run the repairs. {SUPERUSER_HINT}")
     if all(map(is_healthy, rows)) and all(finding.code in PERMANENT for finding in findings):

@@ -37,7 +37,7 @@ def run(options: Namespace) -> Exit:
 
     if differing := [row["member"] for row in rows if row["agrees"] is False]:
         hint = 'See divergence.md in the manual before you rebuild a member.'
-        if skipped:
+        if skipped or len(rows) == 1:
             hint = 'See "storectl status".'
         elif 2 * sum(bool(row["agrees"]) for row in rows) > len(rows):
             hint = (

@@ -194,7 +194,8 @@ def is_detaching(node: Replica, timeout: float) -> bool:
 
 def examine(node: Replica, timeout: float) -> None:
     """Let a corrupt member detach first, or the plan would count on it to serve."""
-    node.session.rows("SET store.read_consistency = local")
+    # PostgreSQL warns of a bad page at each attempt to read it.
+    node.session.rows("SET store.read_consistency = local; SET client_min_messages = error")
     if node.cluster_id:
         node.corruption = find_corruption(node, timeout)
     deadline = time.monotonic() + min(timeout, DETACHING_SECONDS)
@@ -205,6 +206,7 @@ def examine(node: Replica, timeout: float) -> None:
 def read_writes(node: Replica) -> None:
     if node.cluster_id:
         node.data = writes.read(node.session)
+    node.session.rows("RESET client_min_messages")
 
 
 def take(login: Login, timeout: float) -> Inventory:

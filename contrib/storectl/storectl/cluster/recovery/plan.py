@@ -133,6 +133,8 @@ def choose(found: Inventory, candidates: list[Replica]) -> Replica:
         cluster_id = str(source.cluster_id)
         older = [node for node in undecided if succeeds(cluster_id, str(node.cluster_id))]
         if source.serves and undecided != older:
+            if any(node.serves and node.cluster_id != cluster_id for node in candidates):
+                continue
             raise CommandError(
                 f'the cluster of "{source.name}" serves clients',
                 f'To keep it and rebuild the other members, use "--from {source.name}".',
