@@ -9,7 +9,8 @@
 
 set -euo pipefail
 
-. "$(dirname "$0")/../../scripts/lib.sh"
+sources=$(realpath "$(dirname "$0")/../..")
+. "$sources/scripts/lib.sh"
 home=$(mktemp -d)
 cd "$home"
 export STORECTL_CERTS=$home/certs/admin PG_CLUSTER_CONF_ROOT=$home/etc

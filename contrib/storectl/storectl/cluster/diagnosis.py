@@ -573,7 +573,7 @@ class Diagnosis:
         for name, address in self.survey.listed.items():
             if self.members.get(name, {"address": address})["address"] != address:
                 move = self.commands.here("member", "move", self.commands.entry(name, address))
-                return f'If you are moving "{name}", run "storectl init" there instead, then: {move}'
+                return f'To finish moving "{name}" instead, run init there, and then: {move}'
         return None
 
     def grants(self) -> Iterator[Finding]:

@@ -213,7 +213,7 @@ def open_server(
     confirm: Callable[[str], None],
     others_serve: Callable[[], bool],
 ) -> Server:
-    """Open a data directory, or else the Debian cluster on the member's port; create it if needed."""
+    """Open or create a data directory or, without one, the Debian cluster on the member's port."""
     data, port = data and data.resolve(), member.port
     new_name = "store" if port == 5432 else f"store{port}"
     # Any unfinished cluster can make pg_lsclusters fail.
