@@ -75,7 +75,7 @@ is($here, $there, 'servers get the verifier, not the password');
 my $grants = sub { sql('SELECT statement FROM store.export_access()') };
 refuses($grants, as(qw(local grant app read --revoke)),
 	3, qr/could not connect to node2/, 'a revocation that would miss a member');
-refuses($grants, as(qw(peer grant app read -n shop --revoke)),
-	1, qr/no such grant/, 'a revocation that matches nothing');
+refuses($grants, as(qw(peer grant app read -n shop), split),
+	1, qr/no such grant/, "$_ where only a wider grant exists") for '--revoke', '--revoke --local';
 
 done_testing();

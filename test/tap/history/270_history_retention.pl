@@ -301,8 +301,12 @@ $other->start;
 await_purge($purged);
 is(sql("SELECT name FROM store.changes('$idle')"), 'later', 'later changes remain');
 sql(q{CREATE ROLE curious; SELECT store.grant_monitor('curious'), store.grant_read('curious');
-	GRANT EXECUTE ON FUNCTION store.is_purged TO curious});
-raises("SET ROLE curious; SELECT store.is_purged($purged)", '42501');
+	GRANT EXECUTE ON FUNCTION store.is_purged, store_internal.has_purged TO curious;
+	GRANT USAGE ON SCHEMA store_internal TO curious});
+
+# A missing privilege has the same SQLSTATE.
+like(join(' ', StoreCluster::sqlstate($node, "SET ROLE curious; SELECT store.is_purged($purged)")),
+	qr/^42501 .* row-level[ ]security/sx, 'a role that sees only some rows gets no answer');
 
 $node->restart;
 $cluster->wait_all_writable;
