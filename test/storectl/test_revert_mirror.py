@@ -1,13 +1,15 @@
 """Revert and undelete, with a mirror of a simulated API server.  Run by 573_revert_mirror.pl."""
 
+import math
 import sys
 import unittest
+from dataclasses import replace
 from unittest.mock import patch
 
 from test_api_mirror import MirrorCase
 
 from storectl import cli
-from storectl.mirror import api_follower
+from storectl.mirror import api_follower, api_reader
 from storectl.mirror.target import Target
 from storectl.undo import dating
 from storectl.undo.cluster import Cluster
@@ -120,6 +122,11 @@ class Revert(UndoCase):
         self.until(lambda: self.gaps(f"'{time}' BETWEEN since AND until") == ["new kind"])
         self.assertRegex(self.revert(time), r"(?s)\A0\n(?!.*gap).*a: old")
 
+        # A gap that release 0.3 has recorded names no kinds.
+        gaps = dating.gaps_of(self.session, self.origin)
+        with patch.object(dating, "gaps_of", return_value=[replace(g, kind=None) for g in gaps]):
+            self.assertRegex(self.revert(time), r"(?s)\A0\n.*a: old")
+
     def test_stale_kind_concerns_no_other(self):
         def parts():
             query = """SELECT array_agg(DISTINCT concat(p ->> 'kind', ' ', p ->> 'reason'))
@@ -133,7 +140,9 @@ class Revert(UndoCase):
         self.write("good")
         self.assertRegex(self.revert(time), r"(?s)\A0\n.*a: old")
 
-        # The mirror's own absence concerns all kinds, but only while it lasts.
+        # The mirror's own absence concerns all kinds, but only while it lasts.  Here the reader
+        # does not notice it, as when changes wait for a slow store.
+        self.enterContext(patch.object(api_reader, "PAUSE_SECONDS", math.inf))
         self.kill()
         self.write("missed")
         time = self.now()
