@@ -66,9 +66,13 @@ class Options(unittest.TestCase):
         names = "memfd_create", "getresuid", "setresuid", "fdatasync", "O_TMPFILE"
         before = f"for name in {names}: vars(os).pop(name, None)"
         directory = self.enterContext(tempfile.TemporaryDirectory())
-        for words in ["--help"], ["certs", "-d", f"{directory}/certs", "a"]:
+        certs = f"{directory}/certs"
+        for words, said in (
+            (["--help"], ""),
+            (["certs", "-d", certs, "a"], f"creating a new CA in {certs}\n"),
+        ):
             done = storectl(*words, before=before)
-            self.assertEqual((done.returncode, done.stderr), (Exit.OK, ""))
+            self.assertEqual((done.returncode, done.stderr), (Exit.OK, said))
 
     def test_init_needs_linux(self):
         before = "import storectl.commands.init; sys.platform = 'darwin'"
