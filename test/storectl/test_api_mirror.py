@@ -12,7 +12,7 @@ import time
 import unittest
 from argparse import Namespace
 from pathlib import Path
-from unittest.mock import patch
+from unittest.mock import Mock, PropertyMock, patch
 
 from fake_apiserver import GROUP, KINDS, FakeApiServer
 
@@ -25,6 +25,7 @@ from storectl.kube.redaction import is_redacted
 from storectl.mirror import api, api_follower, api_kinds, api_reader
 from storectl.mirror.api_target import ApiTarget, Gap
 from storectl.mirror.target import Target
+from storectl.recording import recorder
 
 SEED = int(os.environ.get("SEED") or 1)
 ROUNDS = int(os.environ.get("MIRROR_ROUNDS", "12"))
@@ -373,6 +374,27 @@ class Guards(MirrorCase):
         self.start()
         self.check_equal()
         self.assertEqual(self.gaps(), ["initial copy", "relist"])
+
+    def test_kind_that_is_just_being_skipped_is_not_stale(self):
+        reader, follower = Mock(is_skipped=False), Mock()
+        type(reader).problem = PropertyMock(side_effect=["", "forbidden"])
+        follower.kinds.readers = {"secrets": reader}
+        self.assertEqual(api_follower.ApiFollower.note_problems(follower), [reader])
+        follower.target.note_stale.assert_not_called()
+
+    def test_recording_that_copies_no_kind_is_given_up(self):
+        target, process = Mock(), Mock(**{"poll.side_effect": [None, None, 0]})
+        type(target.state).owner = PropertyMock(side_effect=itertools.count())
+        target.now.side_effect = itertools.count(step=recorder.VERIFY_SECONDS + 1)
+        with patch.multiple(
+            recorder,
+            spawn=Mock(return_value=process),
+            status_of=Mock(return_value=recorder.Status("copying")),
+            stop=Mock(),
+            last_words=Mock(),
+        ):
+            with self.assertRaisesRegex(CommandError, "nothing can be recorded"):
+                recorder.restart(Mock(), target, relist=False)
 
     def test_new_kind_does_not_hide_the_removal_of_another(self):
         target = ApiTarget(self.session, f"{self.origin}/".encode())

@@ -179,8 +179,9 @@ class ApiFollower:
 
     def note_problems(self) -> list[Reader]:
         """Return the readers that count.  One that has copied before is never just skipped."""
-        readers = []
+        readers, stale = [], []
         for name, reader in sorted(self.kinds.readers.items(), reverse=True):
+            # Its thread sets is_skipped first, so read each once, and the problem first.
             problem, is_skipped, kind = reader.problem, reader.is_skipped, reader.resource.name
             effect = f"skipping {name}" if is_skipped else f"{name} are stale"
             advice = "" if is_skipped else f"; to drop them, use --skip-kinds {kind} --relist"
@@ -188,9 +189,11 @@ class ApiFollower:
             if is_skipped:
                 continue
             readers.append(reader)
+            if problem:
+                stale.append(reader.resource)
             if reader.failures == 1:
                 self.kinds.rediscover.set()
-        if stale := [reader.resource for reader in readers if reader.problem]:
+        if stale:
             self.target.note_stale(stale)
         return readers
 

@@ -165,7 +165,10 @@ def restart(recording: Recording, target: ApiTarget, *, relist: bool) -> Status:
             deadline = min(deadline, time.monotonic() + VERIFY_SECONDS)
             if status.is_verified or time.monotonic() > deadline:
                 return status
-        if is_new and status.state == "stalled" and target.now() - began > DELAY_SECONDS:
+        elapsed = target.now() - began
+        is_stalled = status.state == "stalled" and elapsed > DELAY_SECONDS
+        # While a kind keeps failing, the first copy neither ends nor stalls.
+        if is_new and (is_stalled or (not status.kinds and elapsed > VERIFY_SECONDS)):
             stop(recording)
             raise CommandError(f"nothing can be recorded:\n{last_words(recording)}")
         if time.monotonic() - reported_at > PROGRESS_SECONDS:
