@@ -79,7 +79,8 @@ install_python()
 	local -a as_tester=()
 
 	if [ "$(id -u)" -eq 0 ] && id "$UNPRIVILEGED"; then
-		as_tester=(setpriv "--reuid=$UNPRIVILEGED" "--regid=$UNPRIVILEGED" --clear-groups)
+		# setpriv itself still has root's capabilities when it starts a program.
+		as_tester=(setpriv "--reuid=$UNPRIVILEGED" "--regid=$UNPRIVILEGED" --clear-groups env)
 	fi
 	while read -r python; do
 		if "${as_tester[@]}" "$python" -c 'import ensurepip'; then
