@@ -39,7 +39,7 @@ sub await_code
 			return $found{$code};
 		});
 	my (undef, @words) = shellwords($found{$code}{command} // '');
-	my ($last) = ($found{$code}{advice} // '') =~ /.*: storectl (.*)/;
+	my ($last) = ($found{$code}{advice} // '') =~ /.*: storectl (.*)/s;
 	return (\@words, [ sort keys %found ], [ shellwords($last // '') ]);
 }
 
