@@ -561,7 +561,9 @@ class Diagnosis:
             yield Finding(name, "directory_of_other_cluster", message, advice=advice)
         elif faults := self.faults_of(self.survey.listed):
             message = f"{bundle.directory} {faults}"
-            yield Finding(name, "directory_outdated", message, command, advice=self.of_moves())
+            # Only the CA's directory changes first.  A copy with another address is outdated.
+            moving = self.of_moves() if bundle.authority else None
+            yield Finding(name, "directory_outdated", message, command, advice=moving)
         else:
             with suppress(Error):
                 if keys := revocation.lacking(self.reference.session, bundle):

@@ -154,8 +154,8 @@ def print_findings(findings: list[Finding]) -> None:
             progress(printable(f"hint: {f'on {host}, ' if host else ''}run: {command}"))
         if host:
             progress("hint: First copy the directory there. Add -D if the server was set up so.")
-        for line in advice.split("\n") if advice else []:
-            progress(printable(f"hint: {line}"))
+        if advice:
+            progress(f"hint: {advice}")
 
 
 def print_runbooks(findings: list[Finding], rows: list[Row]) -> None:
