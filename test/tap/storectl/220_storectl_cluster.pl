@@ -215,9 +215,11 @@ ok(!-e "$certs/cc", 'and gets no certificate');
 # Member b moves to other ports, and keeps its data.
 system_or_bail('cp', '-R', "$certs/b", "$top/former b");
 $node_id = sql('b', 'SELECT node_id FROM store.status');
+system_or_bail('cp', '-R', "$certs/admin", "$top/former admin");
 ($port{b}, $etcd_port{b}) = map { PostgreSQL::Test::Cluster::get_free_port() } 1 .. 2;
 my @move = (@admin, qw(member move), "b=127.0.0.1:$port{b}:$etcd_port{b}");
 like(succeeds([@move], 'move'), qr/To finish/, 'move names the next step');
+fails([ @admin, 'status' ], 4, qr/To finish moving "b"/, 'and so does status');
 succeeds(init('b', '--yes'), 'init at the new address');
 like(succeeds([@move], 'move again'), qr/is ready/, 'the move is verified');
 is(sql('b', 'SELECT node_id FROM store.status'), $node_id, 'the member was not rebuilt');
@@ -225,6 +227,8 @@ like(sql('a', 'SHOW store.initial_cluster'), qr/b=127.0.0.1:$port{b}\b/, 'the li
 serves_clients('b', 'after a change of ports');
 fails([ 'init', "$top/former b", '-D', $data{b}, '--yes' ], 1, qr/former address/,
 	'an outdated directory does not move it back');
+fails([ 'status', '--certs', "$top/former admin" ], 4, qr/directory_outdated(?!.*finish moving)/s,
+	'nor does status advise that');
 is(decode_json(slurp_file("$certs/kube/cluster.json"))->{cluster_id},
 	$status->[0]{cluster_id}, 'the directories record the cluster');
 
