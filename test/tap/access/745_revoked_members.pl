@@ -27,6 +27,9 @@ sub revoke { my ($name) = @_; return succeeds([ qw(certs -d), $certs, '--revoke'
 
 # A running member.
 capture('cp', '-r', "$certs/b", "$top/old-b");
+fails([ qw(certs -d), $certs, '--revoke', "$certs/b/client.crt" ],
+	1, qr/uses \s this \s key .* --revoke \s b"/sx, 'its key is not revoked by file');
+is(sql(a => 'SELECT count(*) FROM store.revoked_certificates'), 0, 'which would not replace it');
 revoke('b');
 my ($repair) = await_code('certificate_revoked');
 is("@$repair", "init $certs/b", 'the status says how a member gets its new key');
@@ -37,16 +40,19 @@ succeeds(init('b'), 'that repairs it');
 await_health();
 my $key = slurp_file("$top/b/store-certs/server.key");
 fails(init(b => "$top/old-b"), 1, qr/has \s been \s revoked/x, 'its old directory is refused');
+ok(StoreCluster::poll('the list of b', sub { -s "$top/b/store_revoked_keys" }), 'b has listed it');
+crash(qw(b c));
+fails(init(b => "$top/old-b"), 1, qr/has \s been \s revoked/x, 'also while the server is stopped');
 ok(slurp_file("$top/b/store-certs/server.key") eq $key, 'and the new key is kept');
 
 # A lost majority returns.
-crash(qw(b c));
 fails([qw(recover --yes)], 4, qr/founding/x, 'a recovery');
 revoke($_) for qw(b c);
 start($_) for qw(b c);
 ok(await($_, $IS_REPLACED), "$_ learns of it, although it cannot log in") for qw(b c);
-fails([qw(recover --from a --yes)], 1, qr/"b" \s uses \s a \s revoked \s key .* init/sx,
-	'it cannot be rebuilt with its old key');
+fails([ qw(recover --from a), $_ ], 1, qr/"b" \s uses \s a \s revoked \s key .* init/sx,
+	"$_: it cannot be rebuilt with its old key")
+  for qw(--dry-run --yes);
 fails(init($_), 1, qr/was \s replaced/x, "$_ gets the new one") for qw(b c);
 succeeds([qw(recover --from a --yes)], 'and is rebuilt');
 await_health();

@@ -23,6 +23,7 @@ from storectl.pki import expiry, issuing, pem, signing
 
 CREDENTIALS = ("client.crt", "client.key", "server.crt", "server.key")
 HANDSHAKE_SECONDS = 2
+SERVER_LIST = "store_revoked_keys"
 
 
 def key_of(certificate: x509.Certificate) -> str:
@@ -78,6 +79,12 @@ def refused_keys(session: Session) -> set[str]:
         if is_known and session.value("SHOW store.certificate_revocation") == "on":
             return revoked_keys(session)
     return set()
+
+
+def listed_keys(data: Path) -> set[str]:
+    """Return the keys that the server of this data directory refused when it last ran."""
+    path = data / SERVER_LIST
+    return set(path.read_text(errors="replace").split()) if path.exists() else set()
 
 
 def has_key_among(keys: set[str], host: str, port: int) -> bool:

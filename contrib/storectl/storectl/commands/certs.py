@@ -187,6 +187,14 @@ def check_quorum(node: Node, members: dict[str, Session], authority: Path, keys:
         raise CommandError(message, hint)
 
 
+def check_not_of_member(key: str, node: Node, authority: Path) -> None:
+    """Only a revocation by name gives the member a new key, with which it can return."""
+    for name in node.members:
+        if key in revocation.keys_in(authority / name):
+            hint = f'Run "storectl certs -d {authority} --revoke {name}", which also replaces it.'
+            raise CommandError(f'member "{name}" uses this key; nothing was revoked', hint)
+
+
 def revoke(options: Namespace) -> Exit:
     name, authority = options.revoke, options.dir
     directory, request = authority / name, Request(authority, days=options.days)
@@ -216,6 +224,7 @@ def revoke(options: Namespace) -> Exit:
         keys = revocation.keys_in(directory)
     else:
         keys = [revocation.key_of(pem.read_certificates(Path(name))[0])]
+        check_not_of_member(keys[0], node, authority)
     if is_named and (record := replicated.find_role(session, name)) and record["public_key"]:
         hint = f'Use "storectl tenant add {name} --new-key", or "storectl tenant delete {name}".'
         raise CommandError(f'role "{name}" accepts only this key', hint)

@@ -246,9 +246,13 @@ def find_obstacles(
 
 def check_key(server: Server, bundle: Bundle, contents: dict[str, bytes]) -> None:
     """An outdated directory must not replace a member's new key."""
-    session = find_database(server, bundle.database) if server.is_running() else None
+    if server.is_running() and (session := find_database(server, bundle.database)):
+        refused = revocation.refused_keys(session)
+    else:
+        # The list may be outdated, and only a server that starts can correct it.
+        refused = revocation.listed_keys(server.data) - {*revocation.keys_in(bundle.directory)}
     certificate = pem.parse_certificates(contents["server.crt"], "server.crt")[0]
-    if session and revocation.key_of(certificate) in revocation.refused_keys(session):
+    if revocation.key_of(certificate) in refused:
         hint = f'Copy the current directory of "{bundle.name}" to this machine.'
         raise CommandError("the key of this directory has been revoked", hint)
 

@@ -313,10 +313,10 @@ def recover(request: Request, result: Row) -> Exit:
     result["source"] = chosen.source.name
     progress(announced := consequence(chosen))
     access.warn_of_drift(chosen.source.session, [node.session for node in chosen.rebuilt])
-    if request.is_dry_run:
-        return Exit.OK
     if chosen.rebuilt:
         revocation.check_members(node.session for node in (chosen.source, *chosen.rebuilt))
+    if request.is_dry_run:
+        return Exit.OK
     # Members can write or return until they are stopped, so compare again after each step.
     confirmed = None
     while chosen.founds or chosen.rebuilt or chosen.abandoned or chosen.given_up:
