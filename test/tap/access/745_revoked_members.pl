@@ -3,7 +3,7 @@
 use strict;
 use warnings;
 
-use InitCluster qw(deploy crash start sql await catch_up);
+use InitCluster qw(deploy port crash start sql await catch_up);
 use PostgreSQL::Test::Utils;
 use StoreCluster;
 use Storectl qw(capture storectl succeeds fails);
@@ -24,6 +24,17 @@ sub init
 }
 
 sub revoke { my ($name) = @_; return succeeds([ qw(certs -d), $certs, '--revoke', $name ], $name) }
+
+# Return the server's reason for refusing the first key of b.
+sub refusal_by
+{
+	my ($name) = @_;
+	my @login = ('host=127.0.0.1 user=store_peer dbname=postgres', 'port=' . port($name),
+		"sslcert=$top/old-b/client.crt sslkey=$top/old-b/client.key");
+
+	return (capture(qw(psql -Xc SELECT), "@login sslmode=require"))[2] =~ /^DETAIL: \s* (.*)/mx
+	  ? $1 : 'none';
+}
 
 # A running member.
 capture('cp', '-r', "$certs/b", "$top/old-b");
@@ -64,8 +75,10 @@ catch_up(qw(b c));
 crash('a');
 start('a');
 await(a => q{SELECT state <> 'starting' FROM store.member_state()});
+like(refusal_by('b'), qr/revoked .* recovered \s cluster/x, 'a member names its cluster');
 sql(a => 'SELECT store.detach(cluster_id) FROM store.status');
 await(a => q{SELECT state = 'detached' FROM store.member_state()});
+like(refusal_by('a'), qr/revoked[.]$/x, 'but a detached one does not speak for it');
 sql(a => 'SELECT store.force_new_cluster()');
 await(a => "SELECT store.revoke_certificate('$certificate') IS NOT NULL");
 
