@@ -325,6 +325,14 @@ func compareEvents(p *pair) string {
 	return ""
 }
 
+// isSuperseded tells whether the transaction of an event wrote the same key again. A compaction
+// at that revision makes etcd drop the event, whereas the store keeps the revision whole.
+func isSuperseded(event *mvccpb.Event, later []*mvccpb.Event) bool {
+	return slices.ContainsFunc(later, func(other *mvccpb.Event) bool {
+		return other.Kv.ModRevision == event.Kv.ModRevision && bytes.Equal(other.Kv.Key, event.Kv.Key)
+	})
+}
+
 func (s *side) events() (texts []string, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
@@ -353,8 +361,11 @@ func (s *side) events() (texts []string, err error) {
 				return nil, fmt.Errorf("it was canceled: %s", response.CancelReason)
 			}
 			last := int64(0)
-			for _, event := range response.Events {
+			for i, event := range response.Events {
 				last = event.Kv.ModRevision
+				if s.byOne(last) == start && isSuperseded(event, response.Events[i+1:]) {
+					continue
+				}
 				s.countByOne(event)
 				texts = append(texts, prototext.Format(event))
 			}
