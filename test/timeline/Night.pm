@@ -134,8 +134,10 @@ sub play
 		"web", "image": "web:1.5", "env": [{"name": "DEBUG", "value": "1"}]}]}}}}');
 	settle(7);
 	kubectl(qw(apply -f -), \sprintf($SETTINGS, '5s', 'hunter3'));
-	kubectl(qw(create job migrate --image=web:1.5));
-	kubectl(qw(patch hpa/cart -p), '{"spec": {"minReplicas": 3}}');
+
+	# Quick runs with the same field manager would be one change.
+	kubectl(qw(create job migrate --image=web:1.5 --field-manager=release-pipeline));
+	kubectl(qw(patch hpa/cart --field-manager=capacity-planner -p), '{"spec": {"minReplicas": 3}}');
 	settle(9);
 	kubectl(qw(scale deployment/web --replicas=2));
 	kubectl(qw(create rolebinding debug --clusterrole=admin --user=contractor));

@@ -61,7 +61,7 @@ for my $origin (qw(/prod /mirror))
 		'the changes that matter');
 	like($lanes{'Deployment web'}, qr/containers\[web\]\.image: "web:1.4" -> "web:1.5"/, 'a diff');
 	like($lanes{'Deployment cart'}, qr/kube-controller-manager.*\n.*replicas: 2 -> 3/, 'HPA');
-	# Two runs of "kubectl apply" are one change if they are quick.
+	# A slow "kubectl apply" counts as two changes.
 	like($text, qr/^1[01] changes.* Hidden: \d+ status updates, \d+ routine/m, 'the counts');
 
 	my $page = "$PostgreSQL::Test::Utils::log_path$origin.html";
