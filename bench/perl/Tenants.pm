@@ -218,6 +218,11 @@ sub drill
 	my ($quiet, $disturbed, $leaders) = @{ $figures{store} }{qw(quiet disturbed leaders)};
 	is($quiet->{failures} + $disturbed->{failures}, 0, 'no call fails');
 	is($leaders, 2, 'no controller manager loses its leadership');
+
+	# A stall of the machine in the quiet phase would raise the limits below.
+	cmp_ok($quiet->{write_p99}, '<=', $FACTOR * $figures{etcd}{quiet}{write_p99},
+		"the quiet value is within $FACTOR times that of etcd")
+	  if $figures{etcd};
 	cmp_ok($disturbed->{$_}, '<=', $FACTOR * $quiet->{$_},
 		"$_ stays within $FACTOR times the quiet value")
 	  for qw(write_p99 event_p99);
