@@ -286,9 +286,10 @@ succeeds([ 'certs', '-d', $certs, qw(--revoke c) ], 'certs --revoke c');
 like(psql_as(login($member, a => 'store_peer'), 'SELECT 1'), qr/revoked/x, 'no longer');
 ok(await(a => q{SELECT count(*) > 0 FROM store.check_members()
 	WHERE member = 'c' AND message ~ 'server''s certificate.*revoked'}), 'nor does its server');
-fails([ 'certs', '-d', $certs, '--revoke', $_ ], 1, qr/no[ ]quorum.*storectl[ ]init/sx,
-	'a second member is not cut off meanwhile')
-  for 'b', "$certs/b/server.crt";
+fails([ 'certs', '-d', $certs, qw(--revoke b) ], 1, qr/no[ ]quorum.*storectl[ ]init/sx,
+	'a second member is not cut off meanwhile');
+fails([ 'certs', '-d', $certs, '--revoke', "$certs/b/server.crt" ],
+	1, qr/uses[ ]this[ ]key/x, 'nor by its certificate file');
 is(put_key($admin, b => '/k', 1), 0, 'so the cluster serves');
 succeeds([ 'init', "$certs/c", '-D', "$top/c" ], 'init installs the new one');
 ok(StoreCluster::poll('c', sub { put_key($admin, c => '/k', 1) eq '0' }), 'and the member is back');
