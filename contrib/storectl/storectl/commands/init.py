@@ -246,13 +246,14 @@ def find_obstacles(
 
 def check_key(server: Server, bundle: Bundle, contents: dict[str, bytes]) -> None:
     """An outdated directory must not replace a member's new key."""
+    key = revocation.key_of(pem.parse_certificates(contents["server.crt"], "server.crt")[0])
     if server.is_running() and (session := find_database(server, bundle.database)):
-        refused = revocation.refused_keys(session)
+        is_revoked = key in revocation.refused_keys(session)
     else:
         # The list may be outdated, and only a server that starts can correct it.
-        refused = revocation.listed_keys(server.data) - {*revocation.keys_in(bundle.directory)}
-    certificate = pem.parse_certificates(contents["server.crt"], "server.crt")[0]
-    if revocation.key_of(certificate) in refused:
+        is_listed = key in revocation.listed_keys(server.data)
+        is_revoked = is_listed and key not in revocation.keys_in(bundle.directory)
+    if is_revoked:
         hint = f'Copy the current directory of "{bundle.name}" to this machine.'
         raise CommandError("the key of this directory has been revoked", hint)
 
