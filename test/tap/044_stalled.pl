@@ -16,7 +16,7 @@ my $cluster = StoreCluster->new(
 	nodes => 1,
 	conf => "max_connections = 90\nstore.history_size = 4MB\nstore.history_retention = -1\n"
 	  . "wal_level = replica\nmax_wal_senders = 1\nstore.max_apply_delay = '1h'\n"
-	  . "autovacuum = off\n");
+	  . "autovacuum = off\nstore.check_interval = 0\n");
 my ($node) = $cluster->nodes;
 
 # So many resources of 7 kB, which do not compress; returns the last index.
@@ -109,6 +109,7 @@ is(n_deaf(), $N_DEAF, 'which are all still stalled');
 
 # A lock keeps the reader, which has looked at the floor, from the table.  The
 # segments below are emptied meanwhile, and it must not take them for empty.
+# The background check is off, because it would wait for the same lock.
 my $locker = $node->background_psql('postgres');
 $locker->query_safe('BEGIN; LOCK TABLE ONLY store.events_all IN ACCESS EXCLUSIVE MODE');
 my $reader = start_query('-v', 'VERBOSITY=verbose', '-c',

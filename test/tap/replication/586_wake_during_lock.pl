@@ -44,8 +44,9 @@ StoreCluster::poll('the commit',
 	sub { $cluster->status($node, 'commit_index > applied_index') eq 't' });
 
 # Until all other housekeeping is due, which would otherwise end the worker's sleep.
-$node->poll_query_until('postgres',
-	q{SELECT count(*) = 1 FROM pg_locks WHERE waitstart < now() - interval '2s'})
+$node->poll_query_until('postgres', q{
+	SELECT count(*) = 1 FROM pg_locks JOIN pg_stat_activity USING (pid)
+	WHERE backend_type = 'store apply worker' AND waitstart < now() - interval '2s'})
   or die 'the worker does not wait';
 $locker->query_safe('ROLLBACK');
 $locker->quit;
