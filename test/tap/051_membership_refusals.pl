@@ -172,6 +172,9 @@ is($two->safe_psql('postgres', q{SELECT store.promote('node2')}), '', 'nor is pr
 
 	$cluster->join_node($guest, $founder);
 	$guest->safe_psql('postgres', 'SELECT store.leave()');
+	is_refused($founder,
+		'SELECT store.join(' . StoreCluster::quote($cluster->address($guest)) . ')',
+		'55000', qr/former member.*rejoin/s, 'the last member joins a former one');
 	$cluster->join_node($founder, $one);
 	my $start = $two->safe_psql('postgres', 'SELECT start FROM store.raft_state');
 	ok( $founder->poll_query_until('postgres',

@@ -125,6 +125,19 @@ sql($one, q{CREATE POLICY custom ON store.resources AS RESTRICTIVE TO app
 is(ask($open, $NAMESPACES), '', 'a custom policy restricts it');
 sql($one, 'DROP POLICY custom ON store.resources');
 
+# A write through the view takes effect at COMMIT, and needs its author's grant until then.
+my $STAGE = q{INSERT INTO store.writable_resources (object) VALUES ('{"apiVersion": "v1",
+	"kind": "ConfigMap", "metadata": {"namespace": "staged", "name": "a"}}')};
+my ($author, $deputy) = map { client($two, $_) } 'app', sql($two, 'SELECT current_user');
+change("store.grant_access('$_', 'write', namespace => 'staged')") for qw(app r6);
+is(ask($author, "BEGIN; $STAGE"), '', 'a write is pending');
+is(ask($deputy, "BEGIN; SET ROLE app; $STAGE; SET ROLE r6"), '', 'so is one after SET ROLE');
+change(q{store.revoke_access('app', 'write', namespace => 'staged')});
+is(ask($author, 'COMMIT'), '42501', 'a revocation fails its COMMIT');
+is(ask($deputy, 'COMMIT'), '42501', 'even if the current role still has that grant');
+is(sql($one, q{SELECT store.get('ConfigMap', 'a', 'staged') IS NULL}), 't', 'nothing is written');
+$_->hang_up for $author, $deputy;
+
 # Listeners and watches.
 my ($listener, $watcher) = map { client($two, 'app') } 1, 2;
 change(q{store.grant_access('app', 'read', namespace => 'pay')});
