@@ -56,6 +56,7 @@ check_salvage($toast, 1, 'keys', q{key <> '/k/1050'});
 # it is held up until the index of the values is a file that it has not opened.
 fill($node, 60, 'one');
 set($node, 'store.max_apply_delay', '10min');
+sql($node, 'CLUSTER store.keys USING keys_pkey');
 my $keys = file_of($node, 'store.keys');
 my $first = block_of($node, 'store.keys', 'true');
 my $rest = "(ctid::text::point)[0] <> $first";

@@ -96,8 +96,9 @@ for my $revision (sort { $a <=> $b } keys %states)
 	is_deeply(\@counts, \@remaining, 'and each counts the keys from its start');
 }
 
+# Keys that were deleted since come from the history, so a page can read fewer rows than it has.
 my $oldest = min keys %states;
-my $rows_read = $other->safe_psql('postgres', <<"SQL");
+my ($n_keys, $rows_read) = split /\n/x, $other->safe_psql('postgres', <<"SQL");
 BEGIN;
 CREATE TEMP VIEW rows_read AS SELECT idx_tup_fetch + seq_tup_read AS n
 	FROM pg_stat_xact_all_tables WHERE relid = 'store.keys'::regclass;
@@ -105,10 +106,11 @@ CREATE FUNCTION pg_temp.page(key bytea) RETURNS bytea RETURN store_internal.etcd
 	'\\x0a05' || key || set_byte('\\x12016c180a2000', 6, $oldest));
 SELECT pg_temp.page('k0000') \\gset
 SELECT n AS before FROM rows_read \\gset
-SELECT pg_temp.page('k0020') \\gset
+SELECT regexp_count(encode(pg_temp.page('k0020'), 'escape'), 'k[0-9]{4}');
 SELECT n - :before FROM rows_read;
 SQL
-ok($rows_read >= 10 && $rows_read < 100, "a later page of 10 keys reads few rows: $rows_read");
+is($n_keys, 10, 'a later page has its keys');
+ok($rows_read > 0 && $rows_read < 100, "and reads few rows: $rows_read");
 
 my $large = { key => b64('large'), value => b64('x' x 10_000_000) };
 like($cluster->request($follower, 'kv/put', $large)->{message},
