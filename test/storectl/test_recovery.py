@@ -494,6 +494,12 @@ class Choice(unittest.TestCase):
         each.data.times = {index: time for index, time in each.data.times.items() if index > floor}
         return each
 
+    def test_equal_write_after_a_fork_confirms_nothing(self):
+        for second, is_in_doubt in (2, False), (3, True):
+            other = node("b", [1, second, 5], floor=2, entries={2: second})
+            del other.data.times[2]
+            self.assertEqual(bool(plan.loss(node("a", [1, 2, 5]), other)), is_in_doubt)
+
     def test_compacted_deletion_in_a_fork(self):
         for times in [1, 5], [1, 5, 3]:
             self.refuses("forked", node("a", [1, 2, 3]), self.compacted("b", times, 2))
