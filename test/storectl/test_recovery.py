@@ -498,7 +498,7 @@ class Choice(unittest.TestCase):
         for second, is_in_doubt in (2, False), (3, True):
             other = node("b", [1, second, 5], floor=2, entries={2: second})
             del other.data.times[2]
-            self.assertEqual(bool(plan.loss(node("a", [1, 2, 5]), other)), is_in_doubt)
+            self.assertEqual(bool(plan.loss(node("a", [1, 2, 5, 6]), other)), is_in_doubt)
 
     def test_compacted_deletion_in_a_fork(self):
         for times in [1, 5], [1, 5, 3]:
