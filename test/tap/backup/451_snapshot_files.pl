@@ -141,11 +141,14 @@ sub dated
 	return decode_json(succeeds(save($from, "$top/dated", '--keep=2', @more), 'dated'))->{file};
 }
 
-my $foreign = dated($first);
+# The successor's file is kept for its later revision alone, unlike that of a new cluster.
+my $stranger = single('stranger');
+my @foreign = map { dated($_) } $first, $stranger;
+$stranger->stop;
 copy("$top/plain", "$top/dated/store-mine.snapshot") or die "copy: $!";
 my @saved = map { change($node, $_) && dated($node, "--metrics-file=$top/age.prom") } 7 .. 9;
 is_deeply([ sort glob "$top/dated/*" ],
-	[ sort $foreign, "$top/dated/store-mine.snapshot", @saved[ 1, 2 ] ],
+	[ sort "$top/dated/store-mine.snapshot", @foreign, @saved[ 1, 2 ] ],
 	'only the oldest dated file of this cluster is deleted');
 like(slurp_file("$top/age.prom"), qr/^store_backup_last_success_timestamp_seconds \d+$/m, 'metric');
 fails(save($node, "$top/dated", '--keep=0'), 2, qr/positive count/, 'at least one is kept');
