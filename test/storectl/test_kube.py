@@ -8,6 +8,7 @@ import ssl
 import subprocess
 import sys
 import tempfile
+import time
 import unittest
 from argparse import Namespace
 from contextlib import chdir
@@ -24,9 +25,11 @@ from storectl.errors import CommandError, Exit
 from storectl.kube import credentials, streams
 from storectl.kube.client import ApiError, Client
 from storectl.kube.discovery import Resource
+from storectl.mirror import api_reader
 from storectl.mirror.api import prefix_of
 from storectl.mirror.api_kinds import is_wanted
 from storectl.mirror.api_reader import checked_response
+from storectl.mirror.api_target import Gap
 from storectl.pki import issuing
 
 SEED = int(os.environ.get("SEED") or 1)
@@ -117,6 +120,23 @@ class Streams(unittest.TestCase):
 def id_token(expiry):
     claims = base64.urlsafe_b64encode(json.dumps({"exp": expiry}).encode()).rstrip(b"=")
     return f"e30.{claims.decode()}.{TOKEN}"
+
+
+class Pauses(unittest.TestCase):
+    def gap_after(self, seconds, event):
+        with patch.object(api_reader, "Channel"):
+            reader = api_reader.Reader(Mock(), Mock(), Mock(), Mock(), {}, None)
+        reader.channel.watch.return_value = [(event, {"metadata": {"resourceVersion": "7"}})]
+        reader.watched_at = time.monotonic() - seconds
+        reader.write = Mock()
+        with patch.object(api_reader, "PAUSE_SECONDS", 3600):
+            reader.watch()
+        return reader.write.call_args.kwargs["gap"]
+
+    def test_changes_after_a_pause_are_late(self):
+        for event in "ADDED", "DELETED":
+            self.assertEqual(self.gap_after(7200, event), Gap("delay"))
+            self.assertIsNone(self.gap_after(0, event))
 
 
 class IdentityProvider(Handler):
