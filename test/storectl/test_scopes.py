@@ -1,16 +1,16 @@
-"""Which grants and which recording a command acts on.  Run by 746_scope_units.pl."""
+"""The decisions about grants and recordings.  Run by 746_scope_units.pl."""
 
 import os
 import tempfile
 import unittest
 from argparse import Namespace
 from itertools import product
-from unittest.mock import patch
+from unittest.mock import Mock, patch
 
 from storectl.access.scope import Grant
 from storectl.errors import CommandError
 from storectl.keys import NO_END
-from storectl.recording import settings
+from storectl.recording import recorder, settings
 
 BOUNDS = (b"/", b"/a", b"/a/", b"/a/x", b"/a0", b"/ab/", b"/b/", b"0")
 KEYS = (b".", *BOUNDS, b"/a/y", b"/a1", b"/ab0", b"/b", b"/b0", b"1")
@@ -102,6 +102,18 @@ class Recordings(unittest.TestCase):
         self.record("/second", "prod")
         self.assert_refused(context="prod")
         self.assertEqual(self.chosen(context="prod", origin="/second"), "/second")
+
+    def test_a_start_is_reported_only_after_all_kinds_are_verified(self):
+        target = Mock(now=lambda: 0)
+        statuses = [Mock(state="recording", synced_at=60, is_verified=v) for v in (False, True)]
+
+        def spawn(*_, **__):
+            target.state.owner = "new"
+            return Mock(poll=lambda: None)
+
+        status_of = Mock(side_effect=statuses)
+        with patch.multiple(recorder, stop=Mock(), spawn=spawn, status_of=status_of):
+            self.assertTrue(recorder.restart(Mock(), target, relist=False).is_verified)
 
 
 if __name__ == "__main__":

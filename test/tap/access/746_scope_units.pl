@@ -1,4 +1,4 @@
-# Which grants and which recording a command of storectl acts on, without a server.
+# The decisions of storectl about grants and recordings, without a server.
 
 use strict;
 use warnings;
