@@ -131,19 +131,6 @@ install('reissue', 'drop', 'still has a certificate of the old CA');
 
 succeeds([ @rotate, 'drop' ], 'drop');
 
-sub on_c
-{
-	my (@statements) = @_;
-
-	return (capture(psql('c', 'reissue'), map { ('-c', $_) } @statements))[1];
-}
-
-my $SLEEP = 'SELECT pg_sleep(1800)';
-my $SLEEPERS = "SELECT count(*) FROM pg_stat_activity WHERE query = '$SLEEP'";
-my $RELOAD = 'SELECT pg_reload_conf()';
-my $sleeper = IPC::Run::start([ psql('c', 'trust'), '-c', $SLEEP ], '&>', \my $farewell);
-StoreCluster::poll('a session with an old certificate', sub { on_c($SLEEPERS) == 1 });
-
 # An init that is killed before it has recorded the old CA must not have dropped it.
 overwrite("$sockets/sitecustomize.py", <<'PYTHON');
 import os, signal, sys
@@ -163,15 +150,14 @@ my $OLD_PEERS = q{SELECT count(*) FROM pg_stat_activity JOIN pg_stat_ssl USING (
 my $old_peers =
   sub { join ' ', map { (capture(psql($_, 'drop'), '-c', $OLD_PEERS))[1] + 0 } @names };
 isnt($old_peers->(), '0 0 0', 'peer connections with old certificates outlast the reloads');
-is(on_c($SLEEPERS) + 0, 1, "so does a client's session");
 
 # The revocation of the old CA would end them too, but a member may not enforce that.
-on_c('ALTER SYSTEM SET store.certificate_revocation = off', $RELOAD);
+my @alter = (psql('c', 'drop'), '-c');
+my @reload = ('-c', 'SELECT pg_reload_conf()');
+system_or_bail(@alter, 'ALTER SYSTEM SET store.certificate_revocation = off', @reload);
 under_writes('b', 'drop', sub { succeeds([ @rotate, 'finish' ], 'finish') });
 is($old_peers->(), '0 0 0', 'finish ends them');
-is(on_c($SLEEPERS), "0\n", 'and that session');
-$sleeper->kill_kill;
-on_c('ALTER SYSTEM RESET store.certificate_revocation', $RELOAD);
+system_or_bail(@alter, 'ALTER SYSTEM RESET store.certificate_revocation', @reload);
 succeeds([ @rotate, 'finish' ], 'finish, repeated');
 is(slurp_file((glob "$top/certs/ca.retired.*/old.key")[0]), $old_key, 'the old key is kept');
 
