@@ -63,7 +63,8 @@ like(succeeds([ 'init', "$top/certs/a", '-D', "$top/new", '--dry-run' ], 'a dry 
 ok(!-e "$top/new", 'and creates none');
 
 succeeds([ init($_), qw(-c max_worker_processes=20) ], "init $_") for qw(a b c);
-is(tuning('a'), '2GB 4GB 15min 0.05 512MB lz4 1MB', 'a server without other work is tuned');
+my $lz4 = (capture(qw(pg_config --configure)))[1] =~ /--with-lz4/x ? 'lz4' : 'off';
+is(tuning('a'), "2GB 4GB 15min 0.05 512MB $lz4 1MB", 'a server without other work is tuned');
 is(tuning('b'), '2GB 9GB 1h 0.9 0 pglz 2MB', "except where the operator has chosen a value");
 is(tuning('c'), '80MB 1GB 5min 0.9 0 off 0', 'any other is not');
 fails(uninstall('a'), 1, qr/still\ a\ member.*member\ remove\ a/sx, 'a member is not uninstalled');
