@@ -207,7 +207,8 @@ exec_unprivileged()
 		SETTING SYSTEMS MEMBERS MINUTES QUERY WAL_FILES TEST_TIME_LIMIT CCACHE_DIR TAP_JOBS \
 		CI COPT STORE_CACHE NEWEST_PG_CONFIG GOPROXY http_proxy https_proxy no_proxy \
 		NODE_EXTRA_CA_CERTS \
-		KUBE_APISERVER KUBE_CONTROLLER_MANAGER KUBECTL PG_TEST_PORT_DIR STORE_ALL_RELEASES; do
+		KUBE_APISERVER KUBE_CONTROLLER_MANAGER KUBECTL PG_TEST_PORT_DIR STORE_ALL_RELEASES \
+		STORE_ALL_VARIANTS; do
 		if [ -n "${!name:-}" ]; then
 			environment+=("$name=${!name}")
 		fi
@@ -331,12 +332,16 @@ install_privately()
 	[ -e "$root$localedir" ] || ln -sfn "$localedir" "$root$localedir"
 }
 
-# Spare each storectl command of the private root from compiling its modules.  Python
-# compares hashes, so it notices a module that is replaced within the same second.
+# Python compares hashes, so it notices a module that is replaced within the same second.
+compile_python()
+{
+	/usr/bin/python3 -m compileall -q --invalidation-mode checked-hash "$@"
+}
+
+# Spare each storectl command of the private root from compiling its modules.
 compile_storectl()
 {
-	/usr/bin/python3 -m compileall -q --invalidation-mode checked-hash \
-		"$("$BINDIR/pg_config" --sharedir)/store/storectl"
+	compile_python "$("$BINDIR/pg_config" --sharedir)/store/storectl"
 }
 
 find_bindir()

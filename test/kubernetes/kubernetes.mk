@@ -18,6 +18,7 @@ kubernetes-cluster:
 kubernetes-undelete:
 	$(MAKE) tap PROVE_TESTS=test/kubernetes/undelete.pl PROVE_FLAGS=--verbose
 
-# scripts/test installs the programs.
+# scripts/check installs the programs.
 helm:
-	$(srcdir)/scripts/test 533 552 574 575 576
+	STORE_ALL_VARIANTS=yes PARTS='^Clusters' \
+		PROVE_TESTS='$(call tap_files,574 575 576 533 552)' scripts/check

@@ -120,12 +120,14 @@ def suites(checkout: Checkout) -> dict[str, list[Part]]:
     mirror = "test/mirror/real_etcd.pl"
     languages = ("test/tap/15[12]_*.pl", "test/tap/103_docs.pl")
     watches = ("test/tap/041_*.pl", "test/tap/*/510_*.pl")
+    helm = ("test/tap/*/533_*.pl", "test/tap/*/552_*.pl", "test/tap/*/57[456]_*.pl")
     newest = "KEEP=1 make -s check-storectl-newest"
     return {
         "packages": [part("scripts/package", count_tap, "scripts/package")],
         "container": [part("scripts/container", count_tap, "scripts/container", min_tests=6)],
         "storectl-newest": [part(newest, count_totals, "test/tap/*/661_*.pl", min_tests=20)],
         "languages": [installed("languages", *languages, min_tests=90)],
+        "helm": [part("KEEP=1 make -s helm", count_totals, *helm, min_tests=10)],
         "upgrades": [part("KEEP=1 make -s upgrades", count_totals, "test/tap/*/16[023]_*.pl")],
         "major-upgrade": [part("scripts/major-upgrade", count_tap, "scripts/major-upgrade")],
         "etcd-compare": [installed("etcd-compare REQUESTS=100000", "test/etcd/compare*")],

@@ -48,9 +48,7 @@ COMMANDS = commands_of_runs()
 
 
 def only_repeats_a_run(recipe: str) -> bool:
-    """The recipe is a script that a run calls directly, or a choice among the files of CI."""
-    if re.fullmatch(r"\S*scripts/test( \d+)+", recipe):
-        return True
+    """The recipe is a script that a run calls directly."""
     script = re.fullmatch(r"(?:\$\(if .*\) )?(scripts/[\w-]+)(?: \$\(\w+\))?", recipe)
     return script is not None and script[1] in COMMANDS.split()
 

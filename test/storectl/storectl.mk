@@ -2,4 +2,4 @@
 .PHONY: check-storectl-newest
 check-storectl-newest:
 	bash -c '. scripts/lib.sh && . scripts/tools.sh && update_storectl_constraints'
-	PARTS='^Clusters' PROVE_TESTS=test/tap/storectl/661_storectl_package.pl scripts/check
+	STORE_ALL_VARIANTS=yes PARTS='^Clusters' PROVE_TESTS='$(call tap_files,661)' scripts/check

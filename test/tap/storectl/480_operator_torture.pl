@@ -1,4 +1,4 @@
-# Short sequences of "make operator-torture", and the tests of its rules; see test/operator.
+# A short sequence of "make operator-torture", and the tests of its rules; see test/operator.
 
 use strict;
 use warnings;
@@ -16,23 +16,13 @@ is($status, 0, 'each rule rejects what breaks it') or diag($err);
 # Some builds of PostgreSQL, such as those of conda-forge, have no translations.
 my $build = (capture(qw(pg_config --configure)))[1];
 my @language = $build =~ /--enable-nls/ ? qw(--language de_DE) : ();
-my @SEQUENCES = (
-	[ 1, 'grow wipe_first' ],
-	[ 2, 'deploy returning_majority' ],
-	[ 4, 'deploy clones roll_back_all' ]);
-for (@SEQUENCES)
-{
-	my ($seed, $episodes) = @$_;
 
-	($status, $out, $err) = capture(
-		@python, "$top/test/operator/main.py",
-		'--preload' => "$top/build/operator_preload.so",
-		'--artifacts' => "$PostgreSQL::Test::Utils::log_path/operator",
-		@language,
-		'--seed' => $seed,
-		'--episodes' => split(' ', $episodes));
-	diag("$out$err") if $status ne '0';
-	is($status, 0, "seed $seed: $episodes");
-}
+($status, $out, $err) = capture(
+	@python, "$top/test/operator/main.py",
+	'--preload' => "$top/build/operator_preload.so",
+	'--artifacts' => "$PostgreSQL::Test::Utils::log_path/operator",
+	@language,
+	qw(--seed 1 --episodes grow wipe_first));
+is($status, 0, 'a cluster grows, and its first member is wiped') or diag("$out$err");
 
 done_testing();

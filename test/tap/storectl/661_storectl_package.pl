@@ -143,18 +143,21 @@ like((on_laptop('git', qw(storectl status)))[2], qr/hint: .*pipx reinstall/, 'a 
 InitCluster::crash(@names);
 
 # Other files run these with the libraries of the distribution.  test_creation.py is
-# about the machine of a member.
+# about the machine of a member.  The slow ones are left to "make check-storectl-newest".
+my $is_full = $ENV{STORE_ALL_VARIANTS};
+my %is_left_out = map { ("test_$_.py" => 1) } 'creation',
+  $is_full ? () : qw(api_mirror etcd_format kubeconfig revert_mirror);
 my $node = StoreCluster->server('node', conf => 'fsync = off');
 $node->safe_psql('postgres', 'CREATE EXTENSION store; SELECT store.barrier()');
 local @ENV{qw(PGHOST PGPORT PATH)} = ($node->host, $node->port, "$bindir{wheel}:$ENV{PATH}");
 local $ENV{CA_DIRECTORY} = "$top/certs";
-for my $file (grep { !/test_creation\.py$/ } glob "$source/test/storectl/test_*.py")
+for my $file (grep { !$is_left_out{ basename($_) } } glob "$source/test/storectl/test_*.py")
 {
 	my ($status, undef, $err) =
 	  capture($python, qw(-B -W error -W ignore::ResourceWarning), $file);
 
 	is($status, 0, basename($file)) or diag($err);
 }
-run_suite('migration.py');
+run_suite('migration.py') if $is_full;
 
 done_testing();
