@@ -1,4 +1,5 @@
-"""Run seeded sequences of storectl commands and machine events; see test/README.md.
+# See test/README.md.
+"""Run seeded sequences of storectl commands and machine events.
 
 Prints a TAP line for each sequence.  The programs under test are those on the PATH.
 """

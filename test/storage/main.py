@@ -1,4 +1,5 @@
-"""Storage torture: damages one member at a time under load; see test/README.md."""
+# See test/README.md.
+"""Storage torture: damages one member at a time under load."""
 
 import argparse
 import random
