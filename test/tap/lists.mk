@@ -12,9 +12,10 @@ TAP_QUICK = $(call tap_files, \
 	592 594 597 598 599 600 602 606 614 660 702 730 732 734)
 
 # "scripts/check --all" runs every file.  The longest come first, so that the jobs end together.
+# Those with Helm (574 to 576) stand apart, because beside each other they starve.
 TAP_LONGEST = $(call tap_files, \
-	661 162 169 380 160 093 060 103 574 575 576 480 220 471 166 401 570 095 164 433 070 432 593 \
-	530 533 163 290 411 743 742 020 071 434 022 430 161 400 030 051 705 703 701 700 706 707)
+	661 162 169 380 160 093 060 103 480 220 471 166 401 570 095 164 433 070 432 574 593 530 163 \
+	290 411 743 742 020 071 575 434 022 430 161 400 030 051 705 576 703 701 700 706 707 533)
 TAP_TESTS_FILES = $(TAP_LONGEST) \
 	$(filter-out $(TAP_LONGEST),$(sort $(wildcard test/tap/*.pl test/tap/*/*.pl)))
 TAP_SLOW = $(filter-out $(TAP_QUICK),$(TAP_TESTS_FILES))
