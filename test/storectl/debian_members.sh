@@ -42,9 +42,10 @@ init()
 	[[ $status == "$2" && $output =~ $3 ]] || die "init $1: expected $2 and \"$3\": $status $output"
 }
 
+# The exit status is of no use here: it also reports the members that are down.
 has_no_leader()
 {
-	! storectl status | grep -Eq ' (leader|follower) '
+	[[ $(storectl status 2>/dev/null) == *' candidate '* ]]
 }
 
 storectl certs a=127.0.0.1:5442:5443 b=127.0.0.1:5444:5445 c=127.0.0.1:5446:5447
