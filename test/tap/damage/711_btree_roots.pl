@@ -13,6 +13,7 @@ my $FINDINGS = 'SELECT string_agg(relation, $$ $$) FROM store.check_integrity()'
 my $PAGE = 8192;
 my $FLAGS_OFFSET = $PAGE - 4;    # of btpo_flags
 my $INCOMPLETE_SPLIT = 1 << 7;
+my $FAST_ROOT_OFFSET = 40;    # of btm_fastroot, which btm_fastlevel follows
 
 my $node = StoreCluster->server('alone', conf => "autovacuum = off\n");
 my $n_objects = 0;
@@ -44,6 +45,12 @@ sub split_leaf
 	return ($leaf, $metapage);
 }
 
+sub renew_checksums
+{
+	system_or_bail('pg_checksums', $_, '--no-sync', $node->data_dir) for '--disable', '--enable';
+	return;
+}
+
 # A server that crashes between the two steps of a split leaves the same pages.
 sub check_interrupted_split
 {
@@ -56,11 +63,23 @@ sub check_interrupted_split
 	my $flags = unpack 'S', substr slurp_file($file), $offset, 2;
 	write_at($file, $offset, pack 'S', $flags | $INCOMPLETE_SPLIT);
 	write_at($file, 0, $metapage);
-	system_or_bail('pg_checksums', $_, '--no-sync', $node->data_dir) for '--disable', '--enable';
+	renew_checksums();
 	$node->start;
 	is(sql($node, $FINDINGS), '', "an interrupted split of the $name is no damage");
 	ok(await_check($node), "$name: the background check passes too");
 	sql($node, "REINDEX INDEX $INDEX");
+	return;
+}
+
+sub check_found
+{
+	my ($name, $damage) = @_;
+
+	while_stopped($node, $damage);
+	is(sql($node, $FINDINGS), 'resources_key', "$name is found");
+	await_detached($node);
+	sql($node, $_) for "REINDEX INDEX $INDEX", 'SELECT store.keep_identity()';
+	await($node, 'SELECT store.barrier() > 0');
 	return;
 }
 
@@ -70,12 +89,17 @@ sub check_lost_write
 	my (undef, $metapage) = split_leaf();
 	my $file = file_of($node, $INDEX);
 
-	while_stopped($node, sub { write_at($file, 0, $metapage) });
-	is(sql($node, $FINDINGS), 'resources_key', "a former $name is found");
-	await_detached($node);
-	sql($node, $_) for "REINDEX INDEX $INDEX", 'SELECT store.keep_identity()';
-	await($node, 'SELECT store.barrier() > 0');
-	return;
+	return check_found("a former $name", sub { write_at($file, 0, $metapage) });
+}
+
+# The block of a former fast root, a leaf, can be reused anywhere in the tree.
+sub check_reused_block
+{
+	my ($name, $block) = @_;
+	my $file = file_of($node, $INDEX);
+
+	return check_found("a former root that is now $name",
+		sub { write_at($file, $FAST_ROOT_OFFSET, pack 'L2', $block, 0); renew_checksums() });
 }
 
 sub delete_objects { return sql($node, 'DELETE FROM store.writable_resources') }
@@ -107,5 +131,11 @@ for my $check (\&check_interrupted_split, \&check_lost_write)
 	begin_with_fast_root();
 	$check->('fast root');
 }
+
+put_objects(100);
+check_reused_block('the last leaf', sql($node, qq{SELECT blkno
+	FROM generate_series(1, pg_relation_size('$INDEX') / $PAGE - 1) AS block,
+		bt_page_stats('$INDEX', block) WHERE type = 'l' AND btpo_next = 0}));
+check_reused_block('the root of a higher tree', meta('root'));
 
 done_testing();
