@@ -217,6 +217,12 @@ class Page(unittest.TestCase):
             self.assertIn("data.k: changed (hidden)", output)
             self.assertNotRegex(output, "hunter|[0-9a-f]{64}")
 
+    def test_the_status_of_a_secret_is_no_symptom(self):
+        failed = {"conditions": [{"type": "Failed", "status": "True", "message": "hunter2"}]}
+        for kind, is_shown in ("Job", True), ("Secret", False):
+            result = timeline((state(f"{kind}/s"), state(f"{kind}/s", status=failed)))
+            self.assertEqual("hunter2" in str(text.document(result)), is_shown)
+
     def test_a_record_of_helm_stays_hidden(self):
         record = state("ConfigMap/sh.helm.release.v1.shop.v1", data={"release": "hunter2"})
         output = printed(timeline((None, record)), full=True)
