@@ -12,7 +12,6 @@ sub sql { my ($query) = @_; return $node->safe_psql('postgres', $query) }
 
 sql(<<'SQL');
 CREATE EXTENSION store;
-CREATE COLLATION any_case (provider = icu, locale = 'und-u-ks-level2', deterministic = false);
 CREATE FUNCTION pot(name text, n integer) RETURNS jsonb IMMUTABLE RETURN jsonb_build_object(
 	'apiVersion', 'v1', 'kind', 'Pot', 'n', n, 'metadata', jsonb_build_object('name', name));
 CREATE VIEW pots AS SELECT *, name || (object ->> 'n') AS state FROM store.writable_resources;
@@ -33,7 +32,6 @@ for my $case (
 	[ q{'b' = name}, 'b2' ],
 	[ q{name <> 'b'}, 'a2 c2' ],
 	[ q{name = 'a' OR name = 'c'}, 'a2 c2' ],
-	[ q{name = 'B' COLLATE any_case}, 'b2' ],
 	[ q{version = 'v1'}, 'a2 b2 c2' ],
 	[ q{name = lower(name)}, 'a2 b2 c2' ],
 	[ q{name = (SELECT 'c')}, 'c2' ],
@@ -42,6 +40,15 @@ for my $case (
 	my ($condition, $expected) = @$case;
 
 	is(pending("SELECT state FROM pots WHERE $condition ORDER BY name"), $expected, $condition);
+}
+
+# Without ICU, no collation makes different names equal.
+if (sql(q{SELECT 1 FROM pg_collation WHERE collname = 'und-x-icu'}))
+{
+	sql(q{CREATE COLLATION any_case
+		(provider = icu, locale = 'und-u-ks-level2', deterministic = false)});
+	is(pending(q{SELECT state FROM pots WHERE name = 'B' COLLATE any_case}),
+		'b2', 'a collation that ignores case');
 }
 
 is(pending(q{SELECT state FROM pots WHERE name = 'a' UNION ALL
