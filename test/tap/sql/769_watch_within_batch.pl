@@ -32,26 +32,45 @@ sub ask
 
 sql('CREATE EXTENSION store; SELECT store.put(' . StoreCluster::configmap('first', 1) . ')');
 my ($watcher, @writers) = map { WireClient->new($node, user => 'postgres') } 0 .. $WRITES;
-my $since = sql('SELECT store.barrier()');
 
-$paused = sql("SELECT pid $WORKER");
-await("SELECT state = 'idle' AND wait_event IS NOT NULL $WORKER");
-
-# Events are kept in memory only after a watch.
-ask($watcher, "SELECT FROM store.watch($since)");
-kill 'STOP', $paused;
-$writers[$_]->ask('SELECT op FROM store.put(' . StoreCluster::configmap("w$_", 1) . ')')
-  for 0 .. $#writers;
-await("SELECT commit_index >= $since + $WRITES FROM store.status");
-kill 'CONT', $paused;
-is($_->answer->{rows}[0][0], 'Created', 'a write is applied') for @writers;
-
-my @versions = split /[ ]/x, ask($watcher,
-	"SELECT resource_version FROM store.resources WHERE name ~ '^w' ORDER BY 1");
-while (my $seen = shift @versions)
+# The format of the write takes a writer's number, and that of the watch a revision.
+sub check_batch
 {
-	is(ask($watcher, "SELECT resource_version FROM store.watch($seen) WHERE name <> ''"),
-		"@versions", "a watch gets only the events after $seen");
+	my ($name, $write, $written, $watch) = @_;
+	my $since = sql('SELECT store.barrier()');
+
+	$paused = sql("SELECT pid $WORKER");
+	await("SELECT state = 'idle' AND wait_event IS NOT NULL $WORKER");
+
+	# Events are kept in memory only after a watch.
+	ask($watcher, sprintf $watch, $since);
+	kill 'STOP', $paused;
+	$writers[$_]->ask(sprintf $write, $_) for 0 .. $#writers;
+	await("SELECT commit_index >= $since + $WRITES FROM store.status");
+	kill 'CONT', $paused;
+	$_->answer for @writers;
+
+	my @revisions = split /[ ]/x, ask($watcher, "$written ORDER BY 1");
+	is(scalar @revisions, $WRITES, "$name: all writes are applied");
+	while (my $seen = shift @revisions)
+	{
+		is(ask($watcher, sprintf $watch, $seen), "@revisions", "$name: the events after $seen");
+	}
+	return;
 }
+
+check_batch(
+	'resources',
+	'SELECT op FROM store.put(' . StoreCluster::configmap('w%d', 1) . ')',
+	q{SELECT resource_version FROM store.resources WHERE name ~ '^w'},
+	q{SELECT resource_version FROM store.watch(%d) WHERE name <> ''});
+
+# The etcd endpoint reads the changes of all keys in this way.
+check_batch(
+	'keys',
+	q{SELECT store_internal.etcd_call('KV/Put', '\x0a013%d', 'postgres')},
+	'SELECT mod_revision FROM store.keys',
+	q{SELECT revision FROM store_internal.etcd_changes(%d, NULL, NULL, -1, '1ms')
+		WHERE deleted IS NOT NULL});
 
 done_testing();
