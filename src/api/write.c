@@ -23,6 +23,7 @@
 
 #include "resource/server_side_apply.h"
 #include "common/int.h"
+#include "common/clock.h"
 #include "common/compat.h"
 #include "resource/json_patch.h"
 #include "resource/resource.h"
@@ -272,19 +273,25 @@ needs_reauthorization(const Command *command, const Answer *answer)
 bool
 api_propose(Command *command, Answer *answer)
 {
-	api_check_serving();
-	command->access_generation = write_checks_confirm(policy_recheck_write);
-	if (api_version() < ACCESS_VERSION)
-		command->access_generation = 0;
-	propose(command, answer);
+	uint64		deadline_ms = monotonic_ms() + store_request_timeout;
 
-	/* This member's state is now newer than the request, so further changes cannot starve it. */
-	if (needs_reauthorization(command, answer))
+	api_check_serving();
+	for (;;)
 	{
-		AcceptInvalidationMessages();
-		(void) write_checks_confirm(policy_recheck_write);
-		command->access_generation = 0;
+		command->access_generation = write_checks_confirm(policy_recheck_write);
+		if (api_version() < ACCESS_VERSION)
+			command->access_generation = 0;
 		propose(command, answer);
+		if (!needs_reauthorization(command, answer))
+			break;
+
+		/* This member has applied the change by now.  Only further ones delay the write. */
+		if (deadline_left_ms(deadline_ms) == 0)
+			ereport(ERROR,
+					(errcode(ERRCODE_STORE_UNAVAILABLE),
+					 errmsg("could not write because access kept changing"),
+					 errhint("Retry the request.")));
+		AcceptInvalidationMessages();
 	}
 	if (answer->kind == ANSWER_OUTCOME)
 		write_checks_forget();

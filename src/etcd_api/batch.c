@@ -17,6 +17,7 @@
 
 #include "access/xact.h"
 #include "catalog/pg_type.h"
+#include "common/clock.h"
 #include "common/compat.h"
 #include "common/freed_memory.h"
 #include "funcapi.h"
@@ -25,6 +26,7 @@
 #include "port/pg_bswap.h"
 #include "utils/array.h"
 #include "utils/builtins.h"
+#include "utils/inval.h"
 #include "utils/resowner.h"
 
 STORE_FUNCTION(store_etcd_call);
@@ -282,31 +284,42 @@ perform_and_submit(EtcdCall *calls, int n, EtcdView *view, bool is_alone)
 /*
  * Carry out calls once.  One alone needs no subtransaction: its ERROR is the statement's.
  *
- * Writes that the state machine refused because users or roles had changed are repeated.  They are
- * then authorized after a barrier and carry no generation, so further changes cannot starve them.
+ * Writes that the state machine refused because users or roles had changed are authorized again
+ * and repeated.  After store.request_timeout the client gets that refusal.
  */
 static void
 attempt(EtcdCall *calls, int n, EtcdView *view, bool is_alone)
 {
+	uint64		deadline_ms = monotonic_ms() + store_request_timeout;
 	EtcdCall   *stale = NULL;
-	int			n_stale = 0;
 
 	perform_and_submit(calls, n, view, is_alone);
-	for (int i = 0; i < n; i++)
+	for (;;)
 	{
-		if (!calls[i].is_stale)
-			continue;
-		if (stale == NULL)
-			stale = palloc(n * sizeof(EtcdCall));
-		stale[n_stale++] = calls[i];
-	}
-	if (n_stale == 0)
-		return;
-	perform_and_submit(stale, n_stale, view, is_alone);
-	for (int i = 0; i < n; i++)
-	{
-		if (calls[i].is_stale)
-			calls[i] = *stale++;
+		int			n_stale = 0;
+
+		for (int i = 0; i < n; i++)
+		{
+			if (!calls[i].is_stale)
+				continue;
+			if (stale == NULL)
+				stale = palloc(n * sizeof(EtcdCall));
+			stale[n_stale++] = calls[i];
+		}
+		if (n_stale == 0 || deadline_left_ms(deadline_ms) == 0)
+			return;
+
+		/* The view has the clients as they were identified before the change. */
+		*view = (EtcdView) {0};
+		for (int i = 0; i < n_stale; i++)
+			stale[i].is_stale = false;
+		AcceptInvalidationMessages();
+		perform_and_submit(stale, n_stale, view, is_alone);
+		for (int i = 0, next = 0; i < n; i++)
+		{
+			if (calls[i].is_stale)
+				calls[i] = stale[next++];
+		}
 	}
 }
 

@@ -333,16 +333,13 @@ may_lack_grant(const EtcdMethod *method, const EtcdCall *call, const EtcdError *
 		method->confirm != CONFIRM_NEVER : !is_served_locally(method, call);
 }
 
-/* Admit a call, or return why it is refused.  Sets call->generation if that is provisional. */
+/* Admit a call, or return why it is refused.  Unless its client is current, that is provisional. */
 static const EtcdError *
 admit(const EtcdMethod *method, EtcdCall *call)
 {
 	static const EtcdError unconfirmed = {ETCD_UNAVAILABLE, ERROR_TIMED_OUT};
 	const EtcdError *error;
 
-	call->generation = call->access_generation = 0;
-	if (call->is_stale)
-		return confirm(method, call);
 	error = check_call(method, call);
 	if (call->client->is_current ||
 		(error != NULL ? !call->client->is_doubtful && !may_lack_grant(method, call, error) :
@@ -353,12 +350,8 @@ admit(const EtcdMethod *method, EtcdCall *call)
 	if (error != NULL)
 		return status_copy()->leader == 0 ? &unconfirmed : confirm(method, call);
 
-	if (is_served_locally(method, call))
-		return NULL;
-	if (needs_barrier(method, call))
+	if (!is_served_locally(method, call) && needs_barrier(method, call))
 		return confirm(method, call);
-	call->generation = call->client->generation;
-	call->access_generation = call->client->access_generation;
 	return NULL;
 }
 
@@ -393,13 +386,19 @@ etcd_perform(EtcdCall *call)
 	const EtcdMethod *method = find_method(call->method);
 	const EtcdError *error = admit(method, call);
 
+	/*
+	 * The state machine compares the generations, also after a barrier.  Calls that can change
+	 * etcd's users rely on the barrier for those, or each would outdate the rest of its batch.
+	 */
+	call->generation = method->confirm == CONFIRM_WHEN_APPLIED ? call->client->generation : 0;
+	call->access_generation = call->client->access_generation;
 	call->lease = NULL;
 	if (error == NULL)
 		error = execute(method, call);
 
 	/* A transaction that only read has passed a barrier, and will not reach the state machine. */
 	if ((call->generation != 0 || call->access_generation != 0) && call->command.len == 0 &&
-		call->view->is_linearizable)
+		!call->client->is_current && call->view->is_linearizable)
 	{
 		const EtcdError *refusal = check_call(method, call);
 

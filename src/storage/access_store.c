@@ -10,8 +10,6 @@
 #include "storage/access_store.h"
 
 #include "protocol/etcd_response.h"
-#include "storage/table_writer.h"
-#include "utils/inval.h"
 #include "utils/snapmgr.h"
 
 /* It describes one cluster, so it is in no backup. */
@@ -151,7 +149,7 @@ begin_generation(uint64 index)
 static void
 announce_change(void)
 {
-	CacheInvalidateRelcacheByRelid(table_oid("cluster_data"));
+	cluster_data_invalidate();
 	has_changed = true;
 }
 
@@ -195,7 +193,6 @@ access_apply(Bytes command, uint64 index)
 	return NULL;
 }
 
-/* An invalidation needs no lock, and also reaches physical standbys. */
 void
 access_invalidate(void)
 {

@@ -186,8 +186,14 @@ cluster_data_forget_cluster(bool keep_history, bool keep_access)
 							 keep_access ? IS_ACCESS : "false"), false, 0) != SPI_OK_DELETE)
 		elog(ERROR, "could not delete from store.cluster_data");
 	SPI_finish();
-
-	/* Sessions cache the access records and their generation. */
-	CacheInvalidateRelcacheByRelid(table_oid("cluster_data"));
+	cluster_data_invalidate();
 	CommandCounterIncrement();
+}
+
+/* An invalidation needs no lock, and also reaches physical standbys. */
+void
+cluster_data_invalidate(void)
+{
+	if (cluster_data_exists())
+		CacheInvalidateRelcacheByRelid(table_oid("cluster_data"));
 }

@@ -75,6 +75,9 @@ extern bool cluster_data_is_history(const char *section);
 /* Delete all but the user data and what is to be kept.  The caller computes the digest. */
 extern void cluster_data_forget_cluster(bool keep_history, bool keep_access);
 
+/* Make all sessions discard what they have cached of the records, when this transaction commits. */
+extern void cluster_data_invalidate(void);
+
 /* Hash a row as it counts in the state digest. */
 extern uint64 cluster_data_row_digest(const Datum *values, const bool *isnull);
 

@@ -347,6 +347,7 @@ state_copy_install(const AppliedPosition *position, const StateSource *source)
 	}
 	for (int i = 0; i < list_length(retention_tables()); i++)
 		execute(psprintf("DELETE FROM " STORE_SCHEMA ".%s", retention_table((HistoryKind) i)));
+	cluster_data_invalidate();
 	CommandCounterIncrement();
 
 	/* Backwards, because the cluster data say by which rules keys are identified. */

@@ -27,6 +27,7 @@
  *
  *-------------------------------------------------------------------------
  */
+#include "workers/access_worker.h"
 #include "workers/worker_start.h"
 
 #include "common/clock.h"
@@ -39,6 +40,7 @@
 #include "miscadmin.h"
 #include "transport/peer_query.h"
 #include "ipc/copy_status.h"
+#include "ipc/logins.h"
 #include "storage/ipc.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
@@ -343,12 +345,14 @@ static void
 install(void)
 {
 	TermSpan	own;
+	bool		had_roles;
 
 	enter(COPY_REPLACING_STATE);
 	worker_begin("replacing the state by the copy");
 	state_copy_lock();
 	worker_check();
 	own = lineage_newest(state_machine_position(SnapshotSelf).index);
+	had_roles = access_worker_has_work();
 	receive_state();
 
 	enter(COPY_REPLACING_LOG);
@@ -361,6 +365,10 @@ install(void)
 	/* Before the raft worker goes on, and hears the leader ask once more. */
 	copy_fulfilled();
 	worker_commit();
+
+	/* The apply worker asks for this only if the new state has any. */
+	if (had_roles)
+		(void) access_worker_request(ALL_ROLES);
 }
 
 /* ------------------------------------------------------------------------
