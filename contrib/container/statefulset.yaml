@@ -67,7 +67,7 @@ spec:
               matchLabels: {app.kubernetes.io/name: store}
       containers:
       - name: store
-        image: localhost/store:0.4
+        image: localhost/store:0.5
         env:
         - name: POD_NAME
           valueFrom: {fieldRef: {fieldPath: metadata.name}}

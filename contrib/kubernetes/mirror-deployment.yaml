@@ -22,7 +22,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
       - name: mirror
-        image: localhost/store:0.4  # built from contrib/container/Containerfile
+        image: localhost/store:0.5  # built from contrib/container/Containerfile
         command: [storectl, mirror, --kubeconfig=in-cluster, --origin=/prod, --certs=/certs]
         env:
         - {name: XDG_STATE_HOME, value: /state}

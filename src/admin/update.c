@@ -26,6 +26,7 @@
 
 STORE_FUNCTION(store_begin_update);
 STORE_FUNCTION(store_begin_update_0_4);
+STORE_FUNCTION(store_begin_update_0_5);
 STORE_FUNCTION(store_execute_outside_extension);
 STORE_FUNCTION(store_object_owners);
 
@@ -62,6 +63,12 @@ store_begin_update(PG_FUNCTION_ARGS)
 /* Older libraries lack this symbol, which tells the script that the server needs a restart. */
 Datum
 store_begin_update_0_4(PG_FUNCTION_ARGS)
+{
+	return store_begin_update(fcinfo);
+}
+
+Datum
+store_begin_update_0_5(PG_FUNCTION_ARGS)
 {
 	return store_begin_update(fcinfo);
 }

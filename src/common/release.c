@@ -120,6 +120,8 @@ identify_release(void)
 
 		if (name == NULL)
 			return RELEASE_NONE;
+		if (strcmp(name, "0.5") == 0)
+			return RELEASE_0_5;
 		if (strcmp(name, "0.4") == 0)
 			return RELEASE_0_4;
 		if (strcmp(name, "0.3") == 0)

@@ -22,7 +22,8 @@ typedef enum Release
 	RELEASE_0_1,
 	RELEASE_0_2,
 	RELEASE_0_3,
-	RELEASE_0_4
+	RELEASE_0_4,
+	RELEASE_0_5
 } Release;
 
 /*

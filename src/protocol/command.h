@@ -50,7 +50,7 @@ typedef enum EntryKind
  * later release by giving a higher one to the compiler.
  */
 #ifndef COMMAND_VERSION
-#define COMMAND_VERSION 4
+#define COMMAND_VERSION 5
 #endif
 
 typedef enum CommandOp

@@ -40,8 +40,10 @@ configuration_supported_version(void)
 {
 	Release		release = release_installed();
 
-	if (release >= RELEASE_0_4)
+	if (release >= RELEASE_0_5)
 		return COMMAND_VERSION;
+	if (release == RELEASE_0_4)
+		return 4;
 	if (release == RELEASE_0_3)
 		return 3;
 	return release == RELEASE_0_2 ? 2 : 1;

@@ -3,4 +3,4 @@
 It is a thin client: every check that the safety of a cluster depends on is in the extension.
 """
 
-VERSION = "0.4"
+VERSION = "0.5"
