@@ -12,8 +12,8 @@ DATA_built = $(basename $(wildcard sql/*.sql.in))
 DATA = $(filter-out $(DATA_built),$(sort $(wildcard sql/*.sql)))
 
 RAFT_OBJS = $(patsubst %.c,%.o,$(sort $(wildcard src/raft/*.c)))
-SERVER_OBJS = $(patsubst %.c,%.o,$(filter-out src/raft/% src/etcd/%,\
-	$(sort $(wildcard src/*.c src/*/*.c))))
+SERVER_OBJS = $(patsubst %.c,%.o,$(filter-out src/raft/% src/endpoint/%,\
+	$(sort $(wildcard src/*.c src/*/*.c src/*/*/*.c))))
 OBJS = $(SERVER_OBJS) $(RAFT_OBJS)
 
 # store.status compares the library's release with that of the SQL objects.
@@ -58,12 +58,12 @@ ISOLATION_OPTS = --inputdir=sql_tests --outputdir=. --use-existing
 
 # The program that serves clients of etcd: no part of the library, and without any
 # of the server's headers.
-ETCD_OBJS = $(patsubst %.c,%.o,$(sort $(wildcard src/etcd/*.c)))
+ETCD_OBJS = $(patsubst %.c,%.o,$(sort $(wildcard src/endpoint/*.c)))
 ETCD_CFLAGS = -std=gnu$(C23) -D_GNU_SOURCE -Wall -Wextra $(WERROR) -O2 -g -fPIE $(COPT) \
 	-DSTORE_RELEASE='"$(RELEASE)"'
 ETCD_LIBS = -lnghttp2 -lwslay -lssl -lcrypto -lz
 
-EXTRA_CLEAN = $(OBJS:.o=.d) $(ETCD_OBJS) $(ETCD_OBJS:.o=.d) store-etcd src/admin/host_check.inc
+EXTRA_CLEAN = $(OBJS:.o=.d) $(ETCD_OBJS) $(ETCD_OBJS:.o=.d) store-etcd src/api/admin/host_check.inc
 
 PG_CONFIG = pg_config
 PGXS := $(shell $(PG_CONFIG) --pgxs)
@@ -73,11 +73,11 @@ include $(PGXS)
 CONTRIB_TESTDB = postgres
 ISOLATION_TESTDB = postgres
 
-src/admin/status.o src/admin/status.bc src/common/release.o: store.control
+src/api/admin/status.o src/api/admin/status.bc src/base/release.o: store.control
 
 # The library embeds this query as a string.
-src/admin/host_check.o: src/admin/host_check.inc
-src/admin/host_check.inc: sql/store_host_check.sql
+src/api/admin/host_check.o: src/api/admin/host_check.inc
+src/api/admin/host_check.inc: sql/store_host_check.sql
 	sed -e '/^--/d' -e 's/;$$//' -e 's/[\\"]/\\&/g' -e 's/.*/"&\\n"/' $< >$@
 
 # Replace each line "\ir FILE" of a template by that file.
@@ -93,10 +93,10 @@ src/raft/%.bc: src/raft/%.c
 	$(CLANG) $(filter-out -g,$(RAFT_CFLAGS)) -Wno-unused-command-line-argument \
 		-flto=thin -emit-llvm -c -o $@ $<
 
-src/etcd/%.o: src/etcd/%.c
+src/endpoint/%.o: src/endpoint/%.c
 	$(CC) $(ETCD_CFLAGS) -I$(srcdir)/src -I$(libpq_includedir) -MMD -MP -c -o $@ $<
 
-src/etcd/options.o: $(srcdir)/store.control
+src/endpoint/options.o: $(srcdir)/store.control
 
 store-etcd: $(ETCD_OBJS)
 	$(CC) -pie -o $@ $^ $(libpq) $(ETCD_LIBS)

@@ -1,4 +1,4 @@
--- Replicated roles, grants and revoked certificates; see src/storage/access_store.h.
+-- Replicated roles, grants and revoked certificates; see src/state/access/access_store.h.
 
 CREATE OR REPLACE FUNCTION store.put_role
 (

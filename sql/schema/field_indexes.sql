@@ -1,4 +1,4 @@
--- Field indexes; see src/api/field.c.
+-- Field indexes; see src/api/read/field.c.
 
 -- From a cost of 10, a leakproof filter still runs after the row security policies.
 CREATE OR REPLACE FUNCTION store.field(object jsonb, path store.field_path)

@@ -1,6 +1,6 @@
 -- Grants.  Each consists of privileges (privileges.sql) and row security policies.  The server
 -- applies the policies to reads.  Writes are checked against them before they are proposed; see
--- src/storage/row_policy.h.
+-- src/state/access/row_policy.h.
 
 CREATE OR REPLACE FUNCTION store_internal.end_blocker(pid integer)
 RETURNS void
@@ -141,7 +141,7 @@ COMMENT ON FUNCTION store_internal.object_condition IS
 	'the condition of policies for objects: all but Secrets, or those of one kind';
 
 -- Only what such a condition compares counts for clients of etcd: see
--- src/storage/key_policy.h.
+-- src/state/access/key_policy.h.
 CREATE OR REPLACE FUNCTION store_internal.key_condition(key bytea, range_end bytea)
 RETURNS text
 LANGUAGE sql IMMUTABLE

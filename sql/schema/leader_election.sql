@@ -1,5 +1,5 @@
 -- Leader election on Lease objects, in the format of Kubernetes' client library.  The times in them
--- are informational; see src/api/lead.c.
+-- are informational; see src/api/write/lead.c.
 
 CREATE OR REPLACE FUNCTION store_internal.take_lease
 (

@@ -1,4 +1,4 @@
--- Differences between members, and expiring certificates; see src/admin/member_check.c.
+-- Differences between members, and expiring certificates; see src/api/membership/member_check.c.
 
 CREATE OR REPLACE FUNCTION store_internal.certificates()
 RETURNS TABLE (setting text, file text, subject text, not_after timestamptz)
@@ -91,7 +91,7 @@ AS 'MODULE_PATHNAME', 'store_ask_members';
 COMMENT ON FUNCTION store_internal.ask_members IS
 	'store.member_config of every other member, or why it could not be fetched';
 
--- The last three columns become a row of store.problems; see src/common/problem_codes.h.
+-- The last three columns become a row of store.problems; see src/base/problem_codes.h.
 CREATE OR REPLACE FUNCTION store_internal.compare_members(members jsonb)
 RETURNS TABLE (status text, member text, kind text, message text,
 	code text, concerned text[], object text)

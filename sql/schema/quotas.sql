@@ -1,4 +1,4 @@
--- Usage and quotas by key prefix; see src/storage/key_quota.h.
+-- Usage and quotas by key prefix; see src/state/keys/key_quota.h.
 
 CREATE OR REPLACE FUNCTION store.set_quota
 (

@@ -40,7 +40,7 @@ WITH (fillfactor = 50);
 COMMENT ON TABLE store.raft_starts IS
 	'the newest start of each other member; messages of an older one are refused';
 
--- Segments of the Raft log, used in rotation; see src/storage/log_store.h.  Entries of
+-- Segments of the Raft log, used in rotation; see src/state/log/log_store.h.  Entries of
 -- up to half a page stay in line: an object of 3 kB costs half as much to read.
 -- Larger ones are compressed, if the server was built with lz4: that takes less
 -- time than writing what it saves, to the log and to the WAL.
@@ -75,7 +75,7 @@ COMMENT ON TABLE store.raft_log_3 IS 'segment of the Raft log';
 
 -- How far the state machine has applied the log: one row a batch, the highest
 -- counts.  With it, as of that index, the floor of the history, the chain over
--- all that was applied, and the digest of all resources; see src/storage/state_machine.h.  Two
+-- all that was applied, and the digest of all resources; see src/state/state_machine.h.  Two
 -- tables in turn, each emptied by TRUNCATE, never updated.
 CREATE TABLE store.raft_applied_0
 (

@@ -67,7 +67,7 @@ $$;
 -- A segment below has two states of a resource, and a policy judges one.  So each
 -- state has a parent of its own, through which the other one cannot be seen:
 -- store.events the state after the change, store.states the one before it.  Both have
--- the policies of store.events (src/storage/states_policy.h).  store.events_all has both
+-- the policies of store.events (src/state/access/states_policy.h).  store.events_all has both
 -- states, and no policy: it is for those to whom row security does not apply.
 CREATE TABLE store.events_all (LIKE store.events INCLUDING ALL, previous jsonb);
 COMMENT ON TABLE store.events_all IS
@@ -81,7 +81,7 @@ COMMENT ON TABLE store.states IS 'the state before each change in store.events';
 CREATE POLICY as_events ON store.states AS RESTRICTIVE FOR SELECT
 	USING ('store.events'::pg_catalog.regclass IS NOT NULL);
 
--- The rows are in segments used in rotation; see src/storage/event_history.h.  At index X
+-- The rows are in segments used in rotation; see src/state/history/event_history.h.  At index X
 -- existed what is in store.resources with resource_version <= X, and what is
 -- in store.states with previous_version <= X < resource_version.  The
 -- second index finds these in the order of the keys of a kind.  Group and version
@@ -114,7 +114,7 @@ BEGIN
 END
 $$;
 
--- Retention by kind; see src/storage/retention.h.  As in the segments, each of a row's two
+-- Retention by kind; see src/state/history/retention.h.  As in the segments, each of a row's two
 -- states is read through its own parent.
 CREATE TABLE store.retained_events (LIKE store.events INCLUDING ALL);
 CREATE TABLE store.retained_states (LIKE store.states INCLUDING ALL);
@@ -130,7 +130,7 @@ COMMENT ON TABLE store.retained_events IS 'rows of store.events kept by store.re
 COMMENT ON TABLE store.retained_states IS 'rows of store.states kept by store.retain()';
 COMMENT ON TABLE store.retained_events_all IS 'rows of store.events_all kept by store.retain()';
 
--- src/storage/states_policy.c adds the policies of the original tables.  Naming those tables
+-- src/state/access/states_policy.c adds the policies of the original tables.  Naming those tables
 -- here also invalidates cached plans when their policies change.
 CREATE POLICY as_events ON store.retained_events AS RESTRICTIVE FOR SELECT
 	USING (has_table_privilege('store.events'::regclass, 'SELECT'));

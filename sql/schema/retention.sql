@@ -1,4 +1,4 @@
--- Retention rules, and the history including retained rows; see src/storage/retention.h.
+-- Retention rules, and the history including retained rows; see src/state/history/retention.h.
 
 -- The state machine trims each origin's rows through these.
 CREATE INDEX IF NOT EXISTS retained_key_events_origin ON store.retained_key_events

@@ -1,4 +1,4 @@
--- Raising the revisions, for storectl; see src/cluster/revision_clock.h.
+-- Raising the revisions, for storectl; see src/membership/revision_clock.h.
 
 CREATE OR REPLACE FUNCTION store_internal.advance_revisions(after_revision bigint)
 RETURNS bigint

@@ -8,10 +8,10 @@
 #ifndef STORE_API_H
 #define STORE_API_H
 
-#include "common/store.h"
-#include "api/selector_sql.h"
+#include "base/store.h"
+#include "api/read/selector_sql.h"
 #include "fmgr.h"
-#include "storage/state_machine.h"
+#include "state/state_machine.h"
 #include "utils/jsonb.h"
 #include "utils/snapshot.h"
 #include "utils/timestamp.h"

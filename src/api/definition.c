@@ -17,10 +17,10 @@
 #include "access/xlogrecovery.h"
 #include "api/api.h"
 #include "api/lookup.h"
-#include "api/openapi.h"
+#include "kube/openapi.h"
 #include "ipc/node_status.h"
 #include "miscadmin.h"
-#include "resource/schema.h"
+#include "kube/schema.h"
 #include "utils/hsearch.h"
 #include "utils/memutils.h"
 

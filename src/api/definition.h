@@ -8,7 +8,7 @@
 #ifndef STORE_DEFINITION_H
 #define STORE_DEFINITION_H
 
-#include "common/store.h"
+#include "base/store.h"
 #include "nodes/execnodes.h"
 #include "protocol/command.h"
 

@@ -8,7 +8,7 @@
 #ifndef STORE_API_HOOKS_H
 #define STORE_API_HOOKS_H
 
-#include "common/store.h"
+#include "base/store.h"
 #include "nodes/parsenodes.h"
 
 extern void filtered_write_init(void);	/* filtered_write.c: no writes for discarded rows */

@@ -11,7 +11,7 @@
 #ifndef STORE_KINDS_H
 #define STORE_KINDS_H
 
-#include "common/store.h"
+#include "base/store.h"
 #include "protocol/command.h"
 
 /* What a call does with the kind: it decides where to look for the kind, and how fresh. */

@@ -8,7 +8,7 @@
 #ifndef STORE_LOOKUP_H
 #define STORE_LOOKUP_H
 
-#include "common/store.h"
+#include "base/store.h"
 #include "api/row_builder.h"
 #include "protocol/command.h"
 #include "access/tupdesc.h"

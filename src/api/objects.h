@@ -8,7 +8,7 @@
 #ifndef STORE_OBJECTS_H
 #define STORE_OBJECTS_H
 
-#include "common/store.h"
+#include "base/store.h"
 #include "protocol/command.h"
 #include "utils/snapshot.h"
 

@@ -10,7 +10,7 @@
 #include "api/row_builder.h"
 
 #include "access/htup_details.h"
-#include "common/compat.h"
+#include "base/compat.h"
 #include "funcapi.h"
 #include "utils/builtins.h"
 

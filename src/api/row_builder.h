@@ -8,7 +8,7 @@
 #ifndef STORE_ROW_BUILDER_H
 #define STORE_ROW_BUILDER_H
 
-#include "common/store.h"
+#include "base/store.h"
 #include "fmgr.h"
 #include "nodes/execnodes.h"
 #include "utils/jsonb.h"

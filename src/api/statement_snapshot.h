@@ -8,7 +8,7 @@
 #ifndef STORE_STATEMENT_SNAPSHOT_H
 #define STORE_STATEMENT_SNAPSHOT_H
 
-#include "common/store.h"
+#include "base/store.h"
 #include "executor/execdesc.h"
 #include "nodes/execnodes.h"
 #include "utils/resowner.h"

@@ -12,7 +12,7 @@
 #ifndef STORE_ANSWER_DATA_H
 #define STORE_ANSWER_DATA_H
 
-#include "common/shared_memory.h"
+#include "base/shared_memory.h"
 #include "storage/dsm.h"
 #include "utils/dsa.h"
 

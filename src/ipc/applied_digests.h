@@ -16,7 +16,7 @@
 #ifndef STORE_APPLIED_DIGESTS_H
 #define STORE_APPLIED_DIGESTS_H
 
-#include "common/shared_memory.h"
+#include "base/shared_memory.h"
 
 typedef struct AppliedDigest
 {

@@ -9,7 +9,7 @@
  */
 #include "ipc/callers.h"
 
-#include "common/clock.h"
+#include "base/clock.h"
 #include "ipc/node_status.h"
 
 /* Claims come with the member check, which may first wait for members that are down. */

@@ -6,7 +6,7 @@
  * Members call only the addresses in their membership.  A call therefore shows
  * what no file can: that this server is at the address of some cluster's member.
  * A restarted member needs that before it speaks (a clone never gets it), and an
- * empty node must not found a cluster against it.  admin/rivals.c has the rules.
+ * empty node must not found a cluster against it.  api/membership/rivals.c has the rules.
  *
  * Nothing here is durable, and a new epoch does not reset it.
  *
@@ -17,7 +17,7 @@
 #ifndef STORE_CALLERS_H
 #define STORE_CALLERS_H
 
-#include "common/shared_memory.h"
+#include "base/shared_memory.h"
 #include "protocol/member_list.h"
 
 /* A member that can reach this server calls at least this often, unless it is connected. */

@@ -9,7 +9,7 @@
  */
 #include "ipc/change_ring.h"
 
-#include "common/clock.h"
+#include "base/clock.h"
 #include "ipc/node_status.h"
 #include "utils/memutils.h"
 

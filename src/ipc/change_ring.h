@@ -15,8 +15,8 @@
 #ifndef STORE_CHANGE_RING_H
 #define STORE_CHANGE_RING_H
 
-#include "common/bytes.h"
-#include "common/shared_memory.h"
+#include "base/bytes.h"
+#include "base/shared_memory.h"
 #include "lib/stringinfo.h"
 
 #define CHANGE_RING_BYTES	((Size) 2 * 1024 * 1024)

@@ -9,7 +9,7 @@
  */
 #include "ipc/check_status.h"
 
-#include "common/record_file.h"
+#include "base/record_file.h"
 #include "port/atomics.h"
 #include "storage/spin.h"
 #include "utils/timestamp.h"

@@ -13,11 +13,11 @@
 #ifndef STORE_CHECK_STATUS_H
 #define STORE_CHECK_STATUS_H
 
-#include "common/shared_memory.h"
+#include "base/shared_memory.h"
 #include "datatype/timestamp.h"
 #include "storage/block.h"
 
-/* The next step of a check; see storage/integrity.h.  A check begins at all zeros. */
+/* The next step of a check; see state/integrity/integrity.h.  A check begins at all zeros. */
 typedef struct CheckPosition
 {
 	int			table;

@@ -17,7 +17,7 @@
 #ifndef STORE_COPY_STATUS_H
 #define STORE_COPY_STATUS_H
 
-#include "common/shared_memory.h"
+#include "base/shared_memory.h"
 #include "protocol/member_list.h"
 #include "utils/timestamp.h"
 

@@ -18,8 +18,8 @@
 #ifndef STORE_DAMAGE_H
 #define STORE_DAMAGE_H
 
-#include "common/store.h"
-#include "common/compat.h"
+#include "base/store.h"
+#include "base/compat.h"
 
 typedef enum Damage
 {

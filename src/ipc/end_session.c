@@ -15,8 +15,8 @@
 
 #include <signal.h>
 
-#include "common/clock.h"
-#include "common/compat.h"
+#include "base/clock.h"
+#include "base/compat.h"
 #include "miscadmin.h"
 #include "port/atomics.h"
 #include "storage/procarray.h"

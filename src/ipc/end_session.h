@@ -11,7 +11,7 @@
 #ifndef STORE_END_SESSION_H
 #define STORE_END_SESSION_H
 
-#include "common/shared_memory.h"
+#include "base/shared_memory.h"
 
 typedef enum EndReason
 {

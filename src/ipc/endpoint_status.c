@@ -9,7 +9,7 @@
  */
 #include "ipc/endpoint_status.h"
 
-#include "common/clock.h"
+#include "base/clock.h"
 #include "common/hashfn.h"
 
 /* More programs than that take turns. */

@@ -11,7 +11,7 @@
 #ifndef STORE_ENDPOINT_STATUS_H
 #define STORE_ENDPOINT_STATUS_H
 
-#include "common/shared_memory.h"
+#include "base/shared_memory.h"
 
 /* In the order in which they are reported. */
 typedef enum EndpointNumber

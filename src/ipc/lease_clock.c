@@ -18,7 +18,7 @@
 #include "ipc/lease_clock.h"
 
 #include "access/xact.h"
-#include "common/clock.h"
+#include "base/clock.h"
 #include "common/hashfn.h"
 #include "ipc/node_status.h"
 #include "nodes/pg_list.h"

@@ -10,7 +10,7 @@
  *   so no acknowledgement can overtake a revocation on its way through the log.
  *
  * - The clock belongs to one term, and each term gives every lease its full TTL.  A
- *   session renews only after a read barrier in that term (etcd_api/lease.c).  So the
+ *   session renews only after a read barrier in that term (api/etcd/lease.c).  So the
  *   revocations of earlier terms have been applied, and the clock of any later term
  *   starts after the request was sent.  If applying one has only scheduled a large
  *   deletion, the session finds that, and does not renew.
@@ -26,8 +26,8 @@
 #ifndef STORE_LEASE_CLOCK_H
 #define STORE_LEASE_CLOCK_H
 
-#include "common/shared_memory.h"
-#include "common/store.h"
+#include "base/shared_memory.h"
+#include "base/store.h"
 
 /*
  * Command version 2 grants no more leases than this, so the number is part of its rules.  Any

@@ -16,7 +16,7 @@
  */
 #include "ipc/lease_sightings.h"
 
-#include "common/clock.h"
+#include "base/clock.h"
 #include "common/hashfn.h"
 
 #define MAX_SIGHTINGS	4096

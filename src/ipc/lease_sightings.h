@@ -8,7 +8,7 @@
 #ifndef STORE_LEASE_SIGHTINGS_H
 #define STORE_LEASE_SIGHTINGS_H
 
-#include "common/shared_memory.h"
+#include "base/shared_memory.h"
 
 extern const SharedMemory lease_sightings_memory;
 

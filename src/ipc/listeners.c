@@ -17,7 +17,7 @@
 #include "ipc/listeners.h"
 
 #include "common/hashfn.h"
-#include "common/compat.h"
+#include "base/compat.h"
 #include "miscadmin.h"
 #include "nodes/pg_list.h"
 #include "port/atomics.h"

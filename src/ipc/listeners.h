@@ -17,9 +17,9 @@
 #ifndef STORE_LISTENERS_H
 #define STORE_LISTENERS_H
 
-#include "common/shared_memory.h"
+#include "base/shared_memory.h"
 #include "nodes/pg_list.h"
-#include "resource/channel.h"
+#include "kube/channel.h"
 
 /* Channels of the store that one session can listen to. */
 #define LISTENERS_MAX_CHANNELS	64

@@ -12,8 +12,8 @@
  */
 #include "ipc/local_commits.h"
 
-#include "common/clock.h"
-#include "common/compat.h"
+#include "base/clock.h"
+#include "base/compat.h"
 #include "ipc/node_status.h"
 #include "miscadmin.h"
 

@@ -16,7 +16,7 @@
 #ifndef STORE_LOCAL_COMMITS_H
 #define STORE_LOCAL_COMMITS_H
 
-#include "common/shared_memory.h"
+#include "base/shared_memory.h"
 
 extern const SharedMemory local_commits_memory;
 

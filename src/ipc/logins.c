@@ -10,8 +10,8 @@
 #include "ipc/logins.h"
 
 #include "catalog/pg_authid.h"
-#include "common/clock.h"
-#include "common/compat.h"
+#include "base/clock.h"
+#include "base/compat.h"
 #include "common/hashfn.h"
 #include "ipc/node_status.h"
 #include "miscadmin.h"

@@ -15,8 +15,8 @@
 #ifndef STORE_LOGINS_H
 #define STORE_LOGINS_H
 
-#include "common/bytes.h"
-#include "common/shared_memory.h"
+#include "base/bytes.h"
+#include "base/shared_memory.h"
 #include "protocol/certificate_key.h"
 #include "protocol/role_record.h"
 

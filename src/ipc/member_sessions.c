@@ -17,7 +17,7 @@
 #include <unistd.h>
 
 #include "catalog/pg_authid.h"
-#include "common/compat.h"
+#include "base/compat.h"
 #include "ipc/node_status.h"
 #include "miscadmin.h"
 #include "protocol/etcd_wire.h"

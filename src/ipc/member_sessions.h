@@ -11,7 +11,7 @@
 #ifndef STORE_MEMBER_SESSIONS_H
 #define STORE_MEMBER_SESSIONS_H
 
-#include "common/store.h"
+#include "base/store.h"
 
 /* Install the hook that shields these sessions from server-wide timeouts and defaults. */
 extern void member_sessions_init(void);

@@ -9,9 +9,9 @@
  */
 #include "ipc/node_status.h"
 
-#include "common/clock.h"
+#include "base/clock.h"
 #include "protocol/cluster_id.h"
-#include "common/compat.h"
+#include "base/compat.h"
 #include "miscadmin.h"
 #include "mb/pg_wchar.h"
 #include "storage/condition_variable.h"

@@ -14,9 +14,9 @@
 #ifndef STORE_NODE_STATUS_H
 #define STORE_NODE_STATUS_H
 
-#include "common/problem.h"
-#include "common/shared_memory.h"
-#include "common/stats.h"
+#include "base/problem.h"
+#include "base/shared_memory.h"
+#include "base/stats.h"
 #include "protocol/member_list.h"
 #include "port/atomics.h"
 #include "utils/timestamp.h"
@@ -46,11 +46,11 @@ enum
 	PROBLEM_DISK,				/* raft worker */
 	PROBLEM_DIVERGENCE,			/* members whose state differs; raft worker */
 	PROBLEM_BLOAT,				/* what holds back VACUUM; apply worker */
-	PROBLEM_MEMBER_CHECK,		/* all findings of admin/member_check.c */
-	PROBLEM_FORK,				/* members whose log has forked; admin/rivals.c */
+	PROBLEM_MEMBER_CHECK,		/* all findings of api/membership/member_check.c */
+	PROBLEM_FORK,				/* members whose log has forked; api/membership/rivals.c */
 	PROBLEM_DAMAGE,				/* valid only while damage is reported; see damage.h */
 	PROBLEM_OLD_HISTORY,		/* see check_status_is_proven(); check worker */
-	PROBLEM_REPAIR,				/* what a repair does or waits for; admin/repair.c */
+	PROBLEM_REPAIR,				/* what a repair does or waits for; api/membership/repair.c */
 	N_PROBLEMS
 };
 
@@ -139,7 +139,7 @@ typedef enum Divergence
 	DIVERGENCE_FOUND
 } Divergence;
 
-/* See cluster/standing.h.  Only a node that has JOINED serves clients. */
+/* See membership/standing.h.  Only a node that has JOINED serves clients. */
 typedef enum Standing
 {
 	STANDING_UNKNOWN,			/* not read from the tables yet */

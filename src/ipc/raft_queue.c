@@ -26,7 +26,7 @@
  */
 #include "ipc/raft_queue.h"
 
-#include "common/clock.h"
+#include "base/clock.h"
 #include "ipc/node_status.h"
 #include "storage/condition_variable.h"
 #include "storage/spin.h"

@@ -17,7 +17,7 @@
 #ifndef STORE_RAFT_QUEUE_H
 #define STORE_RAFT_QUEUE_H
 
-#include "common/shared_memory.h"
+#include "base/shared_memory.h"
 #include "protocol/command.h"
 
 typedef enum QueuedKind

@@ -13,7 +13,7 @@
 #ifndef STORE_RANGE_COUNTS_H
 #define STORE_RANGE_COUNTS_H
 
-#include "common/shared_memory.h"
+#include "base/shared_memory.h"
 #include "protocol/etcd_request.h"
 
 extern const SharedMemory range_counts_memory;

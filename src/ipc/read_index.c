@@ -19,7 +19,7 @@
  */
 #include "ipc/read_index.h"
 
-#include "common/clock.h"
+#include "base/clock.h"
 #include "port/atomics.h"
 #include "ipc/node_status.h"
 #include "storage/condition_variable.h"

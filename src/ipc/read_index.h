@@ -18,7 +18,7 @@
 #ifndef STORE_READ_INDEX_H
 #define STORE_READ_INDEX_H
 
-#include "common/shared_memory.h"
+#include "base/shared_memory.h"
 
 extern const SharedMemory read_index_memory;
 

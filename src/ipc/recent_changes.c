@@ -11,7 +11,7 @@
  */
 #include "ipc/recent_changes.h"
 
-#include "common/compat.h"
+#include "base/compat.h"
 #include "ipc/change_ring.h"
 
 typedef struct ChangeHeader

@@ -10,7 +10,7 @@
 #ifndef STORE_RECENT_CHANGES_H
 #define STORE_RECENT_CHANGES_H
 
-#include "common/shared_memory.h"
+#include "base/shared_memory.h"
 #include "nodes/pg_list.h"
 #include "protocol/etcd_response.h"
 

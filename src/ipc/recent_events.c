@@ -11,7 +11,7 @@
  */
 #include "ipc/recent_events.h"
 
-#include "common/compat.h"
+#include "base/compat.h"
 #include "ipc/change_ring.h"
 
 #define N_TEXTS		6

@@ -11,9 +11,9 @@
 #ifndef STORE_RECENT_EVENTS_H
 #define STORE_RECENT_EVENTS_H
 
-#include "common/shared_memory.h"
+#include "base/shared_memory.h"
 #include "nodes/pg_list.h"
-#include "resource/event_filter.h"
+#include "kube/event_filter.h"
 
 extern const SharedMemory recent_events_memory;
 

@@ -19,9 +19,9 @@
 #ifndef STORE_REQUEST_H
 #define STORE_REQUEST_H
 
-#include "common/shared_memory.h"
+#include "base/shared_memory.h"
 #include "protocol/command.h"
-#include "common/compat.h"
+#include "base/compat.h"
 #include "ipc/raft_queue.h"
 #include "protocol/member_list.h"
 #include "utils/uuid.h"

@@ -9,7 +9,7 @@
  */
 #include "ipc/token_secret.h"
 
-#include "common/clock.h"
+#include "base/clock.h"
 #include "storage/lwlock.h"
 
 #define ASK_INTERVAL_MS	1000

@@ -11,8 +11,8 @@
 #ifndef STORE_TOKEN_SECRET_H
 #define STORE_TOKEN_SECRET_H
 
-#include "common/shared_memory.h"
-#include "common/store.h"
+#include "base/shared_memory.h"
+#include "base/store.h"
 
 #define TOKEN_SECRET_SIZE	32
 

@@ -17,8 +17,8 @@
  */
 #include "ipc/watchers.h"
 
-#include "common/clock.h"
-#include "common/compat.h"
+#include "base/clock.h"
+#include "base/compat.h"
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "port/atomics.h"

@@ -17,8 +17,8 @@
 #ifndef STORE_WATCHERS_H
 #define STORE_WATCHERS_H
 
-#include "common/shared_memory.h"
-#include "resource/event_filter.h"
+#include "base/shared_memory.h"
+#include "kube/event_filter.h"
 
 extern const SharedMemory watchers_memory;
 

@@ -8,7 +8,7 @@
 #ifndef STORE_WORKER_H
 #define STORE_WORKER_H
 
-#include "common/store.h"
+#include "base/store.h"
 #include "ipc/node_status.h"
 
 /*

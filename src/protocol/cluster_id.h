@@ -15,7 +15,7 @@
  *
  * Since release 0.4, a recovered cluster whose revisions begin below 10^14 has a mark in place of
  * bytes 4 and 5 and of the random bits of byte 8.  A certificate directory records the ID, and so
- * tells a later restore whether clients may have seen higher ones (cluster/revision_clock.h).
+ * tells a later restore whether clients may have seen higher ones (membership/revision_clock.h).
  *
  * Releases before 0.3 drew random UUIDs.  Those count as founded at time 0, and their
  * last four bytes are their family.  storectl/cluster_id.py reads the same format.
@@ -27,7 +27,7 @@
 #ifndef STORE_CLUSTER_ID_H
 #define STORE_CLUSTER_ID_H
 
-#include "common/store.h"
+#include "base/store.h"
 #include "utils/timestamp.h"
 #include "utils/uuid.h"
 

@@ -31,7 +31,7 @@
 #ifndef STORE_COMMAND_H
 #define STORE_COMMAND_H
 
-#include "common/bytes.h"
+#include "base/bytes.h"
 #include "lib/stringinfo.h"
 #include "utils/jsonb.h"
 #include "utils/timestamp.h"
@@ -87,7 +87,7 @@ typedef enum Reason
 } Reason;
 
 /*
- * Whether admission (api/admission.h) has computed the final object.  If so, its status and
+ * Whether admission (api/write/admission.h) has computed the final object.  If so, its status and
  * managedFields are stored as they are.  These values are in the log.
  */
 typedef enum Admitted
@@ -200,7 +200,7 @@ typedef struct Command
 	Bytes		key_request;	/* KEYS: its protobuf message */
 	Jsonb	   *body;			/* object or patch; NULL for the others */
 	TxnParts	parts;			/* TXN */
-	int64		access_generation;	/* that authorized it (storage/access_store.h), since
+	int64		access_generation;	/* that authorized it (state/access/access_store.h), since
 									 * version 4; 0: it depends on none */
 } Command;
 

@@ -17,7 +17,7 @@
 #ifndef STORE_ETCD_REQUEST_H
 #define STORE_ETCD_REQUEST_H
 
-#include "common/bytes.h"
+#include "base/bytes.h"
 #include "protocol/etcd_wire.h"
 #include "protocol/protobuf.h"
 

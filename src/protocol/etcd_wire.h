@@ -166,7 +166,7 @@ enum
 	PB_STATUS_IS_LEARNER = 10,
 	PB_STATUS_STORAGE_VERSION = 11,
 
-	/* Endpoint/Report adds these to a StatusResponse; see etcd_api/serving.c. */
+	/* Endpoint/Report adds these to a StatusResponse; see api/etcd/serving.c. */
 	PB_REPORT_REFUSAL = 20,
 	PB_REPORT_STALL = 21,
 	PB_REPORT_PROGRESS = 22,

@@ -10,7 +10,7 @@
 #ifndef STORE_JSONB_VALIDATE_H
 #define STORE_JSONB_VALIDATE_H
 
-#include "common/store.h"
+#include "base/store.h"
 
 /*
  * Check bytes that claim to be a jsonb with its varlena header, before any function of

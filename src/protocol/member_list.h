@@ -18,7 +18,7 @@
 #ifndef STORE_MEMBER_LIST_H
 #define STORE_MEMBER_LIST_H
 
-#include "common/store.h"
+#include "base/store.h"
 #include "protocol/command.h"
 #include "lib/stringinfo.h"
 #include "raft/raft.h"

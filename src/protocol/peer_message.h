@@ -21,7 +21,7 @@
 #ifndef STORE_PEER_MESSAGE_H
 #define STORE_PEER_MESSAGE_H
 
-#include "common/store.h"
+#include "base/store.h"
 #include "protocol/command.h"
 #include "protocol/member_list.h"
 #include "lib/stringinfo.h"

@@ -16,7 +16,7 @@
 #ifndef STORE_ROLE_RECORD_H
 #define STORE_ROLE_RECORD_H
 
-#include "common/bytes.h"
+#include "base/bytes.h"
 #include "nodes/pg_list.h"
 
 #define ROLE_MAX_GRANTS		1000

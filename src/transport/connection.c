@@ -55,7 +55,7 @@
 
 #include <limits.h>
 
-#include "common/clock.h"
+#include "base/clock.h"
 #include "ipc/callers.h"
 #include "transport/libpq_options.h"
 #include "lib/ilist.h"

@@ -16,7 +16,7 @@
 #ifndef STORE_CONNECTION_H
 #define STORE_CONNECTION_H
 
-#include "common/store.h"
+#include "base/store.h"
 #include "transport/transport.h"
 
 typedef struct Connection Connection;

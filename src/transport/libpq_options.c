@@ -26,7 +26,7 @@
 #include <arpa/inet.h>
 #include <ctype.h>
 
-#include "common/conninfo.h"
+#include "base/conninfo.h"
 #include "lib/stringinfo.h"
 #include "libpq-fe.h"
 #include "libpq/pqcomm.h"

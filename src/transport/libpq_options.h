@@ -10,7 +10,7 @@
 #ifndef STORE_LIBPQ_OPTIONS_H
 #define STORE_LIBPQ_OPTIONS_H
 
-#include "common/store.h"
+#include "base/store.h"
 #include "libpq-fe.h"
 
 /*

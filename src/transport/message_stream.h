@@ -17,7 +17,7 @@
 #ifndef STORE_MESSAGE_STREAM_H
 #define STORE_MESSAGE_STREAM_H
 
-#include "common/store.h"
+#include "base/store.h"
 #include "libpq-fe.h"
 
 typedef struct MessageStream

@@ -22,7 +22,7 @@
  */
 #include "transport/peer_query.h"
 
-#include "common/clock.h"
+#include "base/clock.h"
 #include "transport/libpq_options.h"
 #include "libpq-fe.h"
 #include "miscadmin.h"

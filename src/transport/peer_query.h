@@ -14,7 +14,7 @@
 #ifndef STORE_PEER_QUERY_H
 #define STORE_PEER_QUERY_H
 
-#include "common/store.h"
+#include "base/store.h"
 
 typedef struct PeerRows
 {

@@ -20,7 +20,7 @@
 #include <netdb.h>
 #include <sys/socket.h>
 
-#include "common/clock.h"
+#include "base/clock.h"
 #include "miscadmin.h"
 #include "postmaster/bgworker.h"
 #include "ipc/node_status.h"

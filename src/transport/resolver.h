@@ -15,7 +15,7 @@
 #ifndef STORE_RESOLVER_H
 #define STORE_RESOLVER_H
 
-#include "common/shared_memory.h"
+#include "base/shared_memory.h"
 #include "fmgr.h"
 
 extern const SharedMemory resolver_memory;

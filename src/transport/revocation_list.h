@@ -13,7 +13,7 @@
 #ifndef STORE_REVOCATION_LIST_H
 #define STORE_REVOCATION_LIST_H
 
-#include "common/store.h"
+#include "base/store.h"
 #include "libpq-fe.h"
 
 /* Tell whether the file exists, which it does once the access worker has run. */

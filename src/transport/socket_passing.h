@@ -16,7 +16,7 @@
 #ifndef STORE_SOCKET_PASSING_H
 #define STORE_SOCKET_PASSING_H
 
-#include "common/store.h"
+#include "base/store.h"
 
 /*
  * Make the sockets, in the postmaster, when the library is loaded.  Without it

@@ -31,8 +31,8 @@
  */
 #include "transport/transport.h"
 
-#include "common/clock.h"
-#include "common/compat.h"
+#include "base/clock.h"
+#include "base/compat.h"
 #include <limits.h>
 
 #include "transport/connection.h"

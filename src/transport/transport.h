@@ -18,7 +18,7 @@
 #ifndef STORE_TRANSPORT_H
 #define STORE_TRANSPORT_H
 
-#include "common/store.h"
+#include "base/store.h"
 #include "ipc/node_status.h"
 
 typedef struct Transport Transport;

@@ -3,10 +3,11 @@
  * access_worker.c
  *	  The access worker: this server's roles and sessions follow the access records.
  *
- * Grants take effect as they are applied (storage/grant_policy.h).  But PostgreSQL logs clients
- * in by its own catalogs, so each role of the cluster must also exist here, with its password,
- * and as a member of the groups that hold the privileges of its grants.  That is DDL, which can
- * wait for a lock or fail for reasons of this server alone, so the apply worker cannot do it.
+ * Grants take effect as they are applied (state/access/grant_policy.h).  But PostgreSQL logs
+ * clients in by its own catalogs, so each role of the cluster must also exist here, with its
+ * password, and as a member of the groups that hold the privileges of its grants.  That is DDL,
+ * which can wait for a lock or fail for reasons of this server alone, so the apply worker cannot do
+ * it.
  *
  * A pass writes the revocation list, ends the sessions whose login is no longer accepted, and then
  * corrects one role per transaction.  The rules for that, with the guards of the threat model, are
@@ -27,21 +28,21 @@
 #include "access/xact.h"
 #include "catalog/pg_auth_members.h"
 #include "catalog/pg_type.h"
-#include "cluster/standing.h"
+#include "membership/standing.h"
 #include "commands/user.h"
-#include "common/clock.h"
-#include "common/compat.h"
-#include "common/release.h"
+#include "base/clock.h"
+#include "base/compat.h"
+#include "base/release.h"
 #include "executor/spi.h"
 #include "ipc/damage.h"
 #include "ipc/end_session.h"
 #include "ipc/endpoint_status.h"
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
-#include "storage/access_cache.h"
+#include "state/access/access_cache.h"
 #include "storage/ipc.h"
 #include "storage/lmgr.h"
-#include "storage/table_writer.h"
+#include "state/table/table_writer.h"
 #include "transport/revocation_list.h"
 #include "utils/acl.h"
 #include "utils/builtins.h"

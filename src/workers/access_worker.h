@@ -10,7 +10,7 @@
 #ifndef STORE_ACCESS_WORKER_H
 #define STORE_ACCESS_WORKER_H
 
-#include "common/store.h"
+#include "base/store.h"
 
 /* Tell the launcher whether to start it. */
 extern bool access_worker_is_due(void);

@@ -3,8 +3,8 @@
  * check_worker.c
  *	  The check worker, which looks for damage in the background.
  *
- * It takes the steps of storage/integrity.h, in a pass after each start of the server and then
- * every store.check_interval.  It rests between steps, not within them, so it holds no lock or
+ * It takes the steps of state/integrity/integrity.h, in a pass after each start of the server and
+ * then every store.check_interval.  It rests between steps, not within them, so it holds no lock or
  * snapshot for long.  A suspicion (ipc/damage.h) starts an urgent pass, which does not rest.
  *
  * This worker runs no code of users, so what it finds is reported as damage.
@@ -15,11 +15,11 @@
  */
 #include "workers/check_worker.h"
 
-#include "cluster/standing.h"
-#include "common/clock.h"
-#include "common/compat.h"
+#include "membership/standing.h"
+#include "base/clock.h"
+#include "base/compat.h"
 #include "ipc/damage.h"
-#include "storage/integrity.h"
+#include "state/integrity/integrity.h"
 #include "storage/ipc.h"
 #include "utils/guc.h"
 #include "workers/worker_start.h"

@@ -10,7 +10,7 @@
 #ifndef STORE_CHECK_WORKER_H
 #define STORE_CHECK_WORKER_H
 
-#include "common/store.h"
+#include "base/store.h"
 
 /* Tell the launcher whether to start it. */
 extern bool check_worker_is_due(uint64 now_ms);

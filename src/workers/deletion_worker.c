@@ -5,7 +5,7 @@
  *
  * It deletes the keys in one transaction, and keeps that open until the apply worker
  * has reached the reserved index.  While that waits, it adds the applied position
- * and commits.  See storage/large_deletion.h.
+ * and commits.  See state/keys/large_deletion.h.
  *
  * It may end at any time.  The launcher then starts another, or the apply worker
  * does the same work, after it has looked whether this one committed.
@@ -21,21 +21,21 @@
 
 #include "access/xlog.h"
 #include "access/xlog_internal.h"
-#include "cluster/lock_conflict.h"
-#include "common/clock.h"
+#include "membership/lock_conflict.h"
+#include "base/clock.h"
 #include "ipc/deletion_status.h"
 #include "pgstat.h"
 #include "portability/instr_time.h"
-#include "storage/event_history.h"
+#include "state/history/event_history.h"
 #include "storage/ipc.h"
-#include "storage/key_quota.h"
-#include "storage/large_deletion.h"
-#include "storage/lease_store.h"
+#include "state/keys/key_quota.h"
+#include "state/keys/large_deletion.h"
+#include "state/keys/lease_store.h"
 #include "storage/lmgr.h"
-#include "storage/log_store.h"
+#include "state/log/log_store.h"
 #include "storage/proc.h"
-#include "storage/state_machine.h"
-#include "storage/table_writer.h"
+#include "state/state_machine.h"
+#include "state/table/table_writer.h"
 #include "utils/guc.h"
 
 /* How often the deletion worker looks whether it is in the way. */

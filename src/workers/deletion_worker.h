@@ -8,7 +8,7 @@
 #ifndef STORE_DELETION_WORKER_H
 #define STORE_DELETION_WORKER_H
 
-#include "common/store.h"
+#include "base/store.h"
 #include "protocol/peer_message.h"
 
 /* Tell the other workers which deletion is pending, after the apply worker has committed. */

@@ -8,7 +8,7 @@
 #ifndef STORE_ETCD_PROGRAM_H
 #define STORE_ETCD_PROGRAM_H
 
-#include "common/store.h"
+#include "base/store.h"
 
 /* Return the path to execute (palloc'd).  The file might not exist. */
 extern char *etcd_program_path(void);

@@ -26,8 +26,8 @@
 #include <sys/prctl.h>
 #endif
 
-#include "common/clock.h"
-#include "common/conninfo.h"
+#include "base/clock.h"
+#include "base/conninfo.h"
 #include "ipc/member_sessions.h"
 #include "libpq/pqsignal.h"
 #include "miscadmin.h"

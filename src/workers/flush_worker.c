@@ -4,7 +4,7 @@
  *	  The flush worker: waits for the disk on behalf of the raft worker.
  *
  * It has no state and no database.  Without it the raft worker flushes the WAL
- * itself; see replication/log_flush.h.
+ * itself; see consensus/log_flush.h.
  *
  * Copyright (c) 2026, store contributors
  *

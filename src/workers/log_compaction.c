@@ -9,11 +9,11 @@
  */
 #include "workers/log_compaction.h"
 
-#include "cluster/disk_health.h"
-#include "cluster/lock_conflict.h"
+#include "membership/disk_health.h"
+#include "membership/lock_conflict.h"
 #include "ipc/copy_status.h"
 #include "ipc/worker.h"
-#include "storage/log_store.h"
+#include "state/log/log_store.h"
 #include "workers/purge.h"
 
 /* How often the log is looked at for segments to empty. */

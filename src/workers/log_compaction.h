@@ -8,7 +8,7 @@
 #ifndef STORE_LOG_COMPACTION_H
 #define STORE_LOG_COMPACTION_H
 
-#include "common/store.h"
+#include "base/store.h"
 #include "raft/raft.h"
 
 /*

@@ -10,11 +10,11 @@
 #ifndef STORE_NOTIFY_PAYLOAD_H
 #define STORE_NOTIFY_PAYLOAD_H
 
-#include "common/store.h"
+#include "base/store.h"
 #include "access/htup.h"
 #include "access/tupdesc.h"
 #include "lib/stringinfo.h"
-#include "resource/scope.h"
+#include "kube/scope.h"
 
 /*
  * Like store.object_events.  But if a key is overwritten with another object, the event has the

@@ -26,7 +26,7 @@
 #include "workers/notify_queue.h"
 
 #include "catalog/pg_type.h"
-#include "common/clock.h"
+#include "base/clock.h"
 #include "commands/async.h"
 #include "ipc/end_session.h"
 #include "executor/spi.h"

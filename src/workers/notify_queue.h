@@ -17,7 +17,7 @@
 #ifndef STORE_NOTIFY_QUEUE_H
 #define STORE_NOTIFY_QUEUE_H
 
-#include "common/store.h"
+#include "base/store.h"
 
 /* Note that so many bytes were added. */
 extern void notify_queue_added(Size n_bytes);

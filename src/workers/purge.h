@@ -13,7 +13,7 @@
 #ifndef STORE_PURGE_H
 #define STORE_PURGE_H
 
-#include "common/store.h"
+#include "base/store.h"
 
 /* Time for running watches to read the events, and for followers to receive the entries. */
 #define PURGE_DELAY_MS	10000

@@ -9,12 +9,12 @@
  */
 #include "workers/worker_start.h"
 
-#include "common/freed_memory.h"
-#include "common/release.h"
+#include "base/freed_memory.h"
+#include "base/release.h"
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "postmaster/bgworker.h"
-#include "storage/table_shape.h"
+#include "state/table/table_shape.h"
 
 /* How often a worker looks for its tables, and whether they are mended. */
 #define EXTENSION_LOOK_MS	10000

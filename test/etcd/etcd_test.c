@@ -10,8 +10,8 @@
 #include <string.h>
 #include <time.h>
 
-#include "etcd/json.h"
-#include "etcd/range_index.h"
+#include "endpoint/json.h"
+#include "endpoint/range_index.h"
 
 static int	n_failed;
 

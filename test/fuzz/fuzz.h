@@ -18,7 +18,7 @@
 
 #include "postgres.h"
 
-#include "common/compat.h"
+#include "base/compat.h"
 #include "finding.h"
 
 /* What has been allocated since fuzz_one() began, and not freed. */

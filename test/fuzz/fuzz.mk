@@ -20,13 +20,13 @@ FUZZ_RUNS = message:150000 command:150000 membership:100000 initial_cluster:2000
 FUZZ_TARGETS = $(foreach runs,$(FUZZ_RUNS),$(firstword $(subst :, ,$(runs))))
 
 # The pure layer, the core, and what stands in for the server.
-FUZZ_ETCD = etcd/buffer etcd/json_read etcd/json_write etcd/message
+FUZZ_ETCD = endpoint/buffer endpoint/json_read endpoint/json_write endpoint/message
 FUZZ_STORE = protocol/command protocol/etcd_request protocol/jsonb_validate \
-	protocol/member_list protocol/peer_message resource/json_patch resource/json_reader \
-	resource/jsonb_object resource/jsonb_writer resource/kubernetes_cbor \
-	resource/kubernetes_key resource/kubernetes_object \
-	resource/kubernetes_protobuf resource/object_path resource/resource resource/stamps \
-	resource/work
+	protocol/member_list protocol/peer_message kube/json_patch kube/json_reader \
+	kube/jsonb_object kube/jsonb_writer kube/kubernetes_cbor \
+	kube/kubernetes_key kube/kubernetes_object \
+	kube/kubernetes_protobuf kube/object_path kube/resource kube/stamps \
+	kube/work
 FUZZ_CORE = $(notdir $(basename $(wildcard src/raft/*.c)))
 FUZZ_OBJS = $(FUZZ_STORE:%=$(FUZZ_BUILD)/%.o) $(FUZZ_ETCD:%=$(FUZZ_BUILD)/%.o) \
 	$(FUZZ_CORE:%=$(FUZZ_BUILD)/core_%.o) \
@@ -43,7 +43,7 @@ FUZZ_CFLAGS = -std=gnu23 -g -O1 -Wall -Wno-ignored-attributes -Werror -fno-omit-
 FUZZ_LDFLAGS = -Wl,--gc-sections \
 	-L $(shell $(PG_CONFIG) --pkglibdir) -L $(shell $(PG_CONFIG) --libdir) \
 	-lpgcommon -lpgport -lcrypto -lm
-FUZZ_HEADERS = $(wildcard src/*/*.h test/fuzz/*.h test/unit/*.h)
+FUZZ_HEADERS = $(wildcard src/*/*.h src/*/*/*.h test/fuzz/*.h test/unit/*.h)
 
 .PHONY: fuzz fuzz-build fuzz-clean
 fuzz: fuzz-build
@@ -63,21 +63,21 @@ $(FUZZ_BUILD)/%.o: test/fuzz/%.c $(FUZZ_HEADERS)
 	@mkdir -p $(@D)
 	$(FUZZ_CLANG) $(FUZZ_CFLAGS) $(FUZZ_COVERAGE) -c -o $@ $<
 
-$(FUZZ_BUILD)/fuzz_initial_cluster: $(FUZZ_BUILD)/common/initial_cluster.o
+$(FUZZ_BUILD)/fuzz_initial_cluster: $(FUZZ_BUILD)/base/initial_cluster.o
 
-$(FUZZ_BUILD)/fuzz_channel: $(FUZZ_BUILD)/resource/channel.o
+$(FUZZ_BUILD)/fuzz_channel: $(FUZZ_BUILD)/kube/channel.o
 
 $(FUZZ_BUILD)/fuzz_auth: $(addprefix $(FUZZ_BUILD)/, \
-	list_server.o storage/auth_store.o storage/token_store.o protocol/etcd_response.o)
+	list_server.o state/access/auth_store.o state/access/token_store.o protocol/etcd_response.o)
 
-$(FUZZ_BUILD)/fuzz_token.o: src/etcd_api/token.c
+$(FUZZ_BUILD)/fuzz_token.o: src/api/etcd/token.c
 
-$(FUZZ_BUILD)/fuzz_backup: $(FUZZ_BUILD)/storage/backup_file.o
-$(FUZZ_BUILD)/storage/backup_file.o: FUZZ_CFLAGS += \
+$(FUZZ_BUILD)/fuzz_backup: $(FUZZ_BUILD)/state/snapshot/backup_file.o
+$(FUZZ_BUILD)/state/snapshot/backup_file.o: FUZZ_CFLAGS += \
 	-Derrstart_cold=refuse_file -Dpalloc=allocate_or_refuse
 
 $(FUZZ_BUILD)/fuzz_migration: $(addprefix $(FUZZ_BUILD)/, \
-	list_server.o storage/key_stamps.o etcd_api/password.o)
+	list_server.o state/keys/key_stamps.o api/etcd/password.o)
 
 # These parsers share their files with code that needs a server.  Reaching that code crashes.
 $(addprefix $(FUZZ_BUILD)/fuzz_,token backup migration): FUZZ_LDFLAGS += \
@@ -86,8 +86,8 @@ $(addprefix $(FUZZ_BUILD)/fuzz_,token backup migration): FUZZ_LDFLAGS += \
 $(FUZZ_BUILD)/fuzz_record.o: test/raft/replay.c
 
 # Calls the rest of store-etcd, which only these targets stand in for.
-$(FUZZ_BUILD)/fuzz_http1: $(FUZZ_BUILD)/etcd/http1.o $(FUZZ_BUILD)/etcd/websocket.o
-$(FUZZ_BUILD)/fuzz_websocket: $(FUZZ_BUILD)/etcd/origin.o $(FUZZ_BUILD)/etcd/websocket.o
+$(FUZZ_BUILD)/fuzz_http1: $(FUZZ_BUILD)/endpoint/http1.o $(FUZZ_BUILD)/endpoint/websocket.o
+$(FUZZ_BUILD)/fuzz_websocket: $(FUZZ_BUILD)/endpoint/origin.o $(FUZZ_BUILD)/endpoint/websocket.o
 $(FUZZ_BUILD)/fuzz_http1 $(FUZZ_BUILD)/fuzz_websocket: FUZZ_LDFLAGS += -lwslay
 
 $(FUZZ_BUILD)/fuzz_%: $(FUZZ_BUILD)/fuzz_%.o $(FUZZ_OBJS)

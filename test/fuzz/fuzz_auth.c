@@ -12,8 +12,8 @@
 #include "fuzz.h"
 
 #include "mb/pg_wchar.h"
-#include "storage/auth_store.h"
-#include "storage/cluster_data.h"
+#include "state/access/auth_store.h"
+#include "state/cluster_data.h"
 #include "utils/snapmgr.h"
 
 #define MAX_COMMANDS 32

@@ -9,7 +9,7 @@
  */
 #include "fuzz.h"
 
-#include "resource/channel.h"
+#include "kube/channel.h"
 
 /* OpenSSL keeps what its first use allocates, and that must not be freed after an input. */
 __attribute__((constructor))

@@ -14,7 +14,7 @@
 
 #include <stdlib.h>
 
-#include "etcd/connection.h"
+#include "endpoint/connection.h"
 
 /* What was understood so far. */
 static uint64_t digest;

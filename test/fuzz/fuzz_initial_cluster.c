@@ -9,7 +9,7 @@
  */
 #include "fuzz.h"
 
-#include "common/initial_cluster.h"
+#include "base/initial_cluster.h"
 
 void
 fuzz_one(const char *data, Size length)

@@ -13,7 +13,7 @@
 
 #include <stdlib.h>
 
-#include "etcd/json.h"
+#include "endpoint/json.h"
 
 /* As call.c does it: piece by piece. */
 static void

@@ -10,7 +10,7 @@
 #include "fuzz.h"
 
 #include "protocol/jsonb_validate.h"
-#include "resource/resource.h"
+#include "kube/resource.h"
 
 void
 fuzz_one(const char *data, Size length)

@@ -9,8 +9,8 @@
  */
 #include "fuzz.h"
 
-#include "etcd_api/password.h"
-#include "storage/key_stamps.h"
+#include "api/etcd/password.h"
+#include "state/keys/key_stamps.h"
 
 MemoryContext CurrentMemoryContext;
 

@@ -13,7 +13,7 @@
 #include "fuzz.h"
 
 #include "protocol/jsonb_validate.h"
-#include "resource/kubernetes_object.h"
+#include "kube/kubernetes_object.h"
 
 static void
 require_jsonb(Jsonb *object)

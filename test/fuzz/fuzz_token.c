@@ -10,7 +10,7 @@
 #include "fuzz.h"
 
 /* NOLINTNEXTLINE(bugprone-suspicious-include): parse_token() is static */
-#include "etcd_api/token.c"
+#include "api/etcd/token.c"
 
 /* The server's version raises an ERROR for anything but pairs of digits. */
 uint64

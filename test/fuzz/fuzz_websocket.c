@@ -16,8 +16,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "etcd/origin.h"
-#include "etcd/websocket.h"
+#include "endpoint/origin.h"
+#include "endpoint/websocket.h"
 
 static Buffer echo;
 

@@ -19,8 +19,8 @@
 #include "protocol/etcd_wire.h"
 #include "protocol/protobuf.h"
 #include "record.h"
-#include "resource/jsonb_object.h"
-#include "resource/kubernetes_protobuf.h"
+#include "kube/jsonb_object.h"
+#include "kube/kubernetes_protobuf.h"
 #include "samples.h"
 #include "stubs.h"
 

@@ -10,10 +10,10 @@
 #include "fuzz.h"
 
 #include "protocol/command.h"
-#include "resource/jsonb_object.h"
+#include "kube/jsonb_object.h"
 #include "mb/pg_wchar.h"
 #include "protocol/jsonb_validate.h"
-#include "resource/resource.h"
+#include "kube/resource.h"
 
 static volatile char sum;		/* volatile, so that what adds to it is read */
 

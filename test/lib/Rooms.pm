@@ -13,10 +13,18 @@ use warnings;
 
 use Exporter qw(import);
 use Mutants qw(read_file);
-our @EXPORT_OK = qw(@ROOMS includes read_file);
+our @EXPORT_OK = qw(@ROOMS includes read_file room_of);
 
-our @ROOMS = qw(common raft protocol resource ipc transport storage replication cluster
-  workers api etcd_api admin);
+our @ROOMS = qw(base raft protocol kube ipc transport state consensus membership workers api
+  api/etcd api/access api/admin api/membership host);
+
+# The room of a path.  A folder that is not listed belongs to the room of its parent.
+sub room_of
+{
+	my ($path) = @_;
+
+	return (grep { index($path, "src/$_/") == 0 } @ROOMS)[-1];
+}
 
 # The includes of a file: { line, is_system, header }
 sub includes

@@ -80,7 +80,7 @@ class Suites(unittest.TestCase):
         self.assertFalse({"simulator", "torture"} & repeated.keys())
 
     def test_server_fix(self) -> None:
-        for directory, kept in (("src/storage/", SIMULATORS), ("src/raft/", ())):
+        for directory, kept in (("src/state/", SIMULATORS), ("src/raft/", ())):
             expected = {name: done for name, done in by_suite(BEFORE).items() if name not in kept}
             expected["mutants"] = mutants_in(directory)
             self.assertEqual(repeated_after(f"{directory}*"), expected)

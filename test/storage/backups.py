@@ -9,7 +9,7 @@ from pathlib import Path
 from clients import PREFIX, Load
 from members import Member, run
 
-# The columns of each table; src/storage/backup_file.h has the format.
+# The columns of each table; src/state/snapshot/backup_file.h has the format.
 RESOURCES, KEYS, EVENTS, KEY_EVENTS = 1, 2, 5, 6
 N_COLUMNS = {RESOURCES: 13, KEYS: 6, 3: 4, 4: 3, EVENTS: 13, KEY_EVENTS: 16, 7: 13, 8: 16, 9: 3}
 HEADER = struct.Struct(">8sIqqqq")

@@ -262,7 +262,7 @@ class Surveys(unittest.TestCase):
         documented = re.findall(r"^\| `([a-z_]+)` \|", manual, re.MULTILINE)
         own = [code for kind, codes in KINDS.items() for code in codes if kind != "integrity"]
         self.assertCountEqual(documented, own)
-        server = (Path(__file__).parents[2] / "src/common/problem_codes.h").read_text()
+        server = (Path(__file__).parents[2] / "src/base/problem_codes.h").read_text()
         self.assertLessEqual(set(KINDS["integrity"]), set(re.findall(r'"([a-z_]+)"', server)))
 
 
@@ -582,7 +582,7 @@ class Records(unittest.TestCase):
         self.assertEqual(plan.loss(node("a", [1]), other).indexes, [2])
 
     def test_every_method_is_classified(self):
-        header = Path(__file__).parents[2] / "src/storage/key_request.h"
+        header = Path(__file__).parents[2] / "src/state/keys/key_request.h"
         methods = re.findall(r"^\tKEY_(\w+) = (\d+)", header.read_text(), re.MULTILINE)
         known = {*writes.KEY_WRITES, *writes.WITHOUT_HISTORY, writes.RECORD}
         ignored = {name for name, number in methods if int(number) not in known}

@@ -122,7 +122,7 @@ class NewerKubernetes(unittest.TestCase):
         self.assertEqual(found, [True, False, False])
 
     def test_version_is_that_of_the_decoder(self):
-        types = Path(os.environ["TESTDIR"], "src/resource/kubernetes_types.inc").read_text()
+        types = Path(os.environ["TESTDIR"], "src/kube/kubernetes_types.inc").read_text()
         newest = max(map(int, re.findall(r"k8s\.io/api@v0\.(\d+)", types)))
         self.assertEqual(newest, options.NEWEST_KUBERNETES)
 

@@ -43,7 +43,7 @@ $node->safe_psql('postgres', 'REVOKE CREATE ON SCHEMA store FROM owner, PUBLIC')
 # Every name that occurs in the sources and the documents and that PostgreSQL knows,
 # and all of the store's functions.
 my %words;
-for my $file (glob("$top/sql/*.sql $top/src/*.c $top/src/*/*.c $top/doc/*.md $top/README.md"))
+for my $file (glob("$top/sql/*.sql $top/src/{,*/,*/*/}*.c $top/doc/*.md $top/README.md"))
 {
 	$words{$_} = 1 for slurp_file($file) =~ /\b([a-z]\w+)\b/g;
 }

@@ -95,7 +95,7 @@ $wanted{settings} = expected(
 my %code = map { /^(\w{5})\s+[EWS]\s+(ERRCODE_\w+)/ ? ($2 => $1) : () }
   split /\n/, slurp_file($node->config_data('--sharedir') . '/errcodes.txt');
 my %raised = ('`22P02`' => 1, '`22004`' => 1, '`57014`' => 1);
-for my $file (glob("$top/src/*.c $top/src/*/*.[ch]"))
+for my $file (glob("$top/src/{,*/,*/*/}*.[ch]"))
 {
 	for my $line (split /\n/, slurp_file($file))
 	{

@@ -12,11 +12,11 @@ check-servers:
 # The runtime is static because some tests preload libraries, and it must come first.
 ASAN_FLAGS = -O1 -fsanitize=address -static-libasan -fno-omit-frame-pointer
 
-build/asan/%.o: src/etcd/%.c $(srcdir)/store.control
+build/asan/%.o: src/endpoint/%.c $(srcdir)/store.control
 	@$(MKDIR_P) $(@D)
 	$(CC) $(ETCD_CFLAGS) $(ASAN_FLAGS) -I$(srcdir)/src -I$(libpq_includedir) -MMD -MP -c -o $@ $<
 
-build/asan/store-etcd: $(ETCD_OBJS:src/etcd/%=build/asan/%)
+build/asan/store-etcd: $(ETCD_OBJS:src/endpoint/%=build/asan/%)
 	$(CC) $(ASAN_FLAGS) -pie -o $@ $^ $(libpq) $(ETCD_LIBS)
 
 -include $(wildcard build/asan/*.d)

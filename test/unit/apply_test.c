@@ -28,12 +28,12 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "resource/server_side_apply.h"
+#include "kube/server_side_apply.h"
 #include "common/pg_prng.h"
-#include "resource/jsonb_object.h"
-#include "resource/managed_fields.h"
+#include "kube/jsonb_object.h"
+#include "kube/managed_fields.h"
 #include "stubs.h"
-#include "resource/typed_value.h"
+#include "kube/typed_value.h"
 #include "utils/numeric.h"
 
 #define ARENA_SIZE	((Size) 256 * 1024 * 1024)

@@ -22,11 +22,11 @@
 #include <time.h>
 
 #include "protocol/command.h"
-#include "resource/jsonb_object.h"
+#include "kube/jsonb_object.h"
 #include "protocol/jsonb_validate.h"
 #include "protocol/member_list.h"
 #include "protocol/peer_message.h"
-#include "resource/resource.h"
+#include "kube/resource.h"
 #include "samples.h"
 #include "stubs.h"
 #include "assertions.h"

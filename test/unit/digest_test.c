@@ -19,7 +19,7 @@
 #include <time.h>
 
 #include "common/pg_prng.h"
-#include "resource/hash.h"
+#include "kube/hash.h"
 
 #undef printf
 #include "assertions.h"

@@ -13,13 +13,13 @@
  */
 #include "postgres.h"
 
-#include "resource/jsonb_object.h"
+#include "kube/jsonb_object.h"
 #include "fmgr.h"
 #include "lib/stringinfo.h"
 #include "stubs.h"
 #include "assertions.h"
 #include "utils/fmgrprotos.h"
-#include "resource/event_filter.h"
+#include "kube/event_filter.h"
 
 #define N_NAMES	200
 

@@ -13,8 +13,8 @@
 #include "postgres.h"
 
 #include "protocol/command.h"
-#include "resource/jsonb_object.h"
-#include "resource/rules.h"
+#include "kube/jsonb_object.h"
+#include "kube/rules.h"
 #include "stubs.h"
 #include "assertions.h"
 

@@ -16,7 +16,7 @@
 
 #include "protocol/command.h"
 #include "common/pg_prng.h"
-#include "resource/jsonb_object.h"
+#include "kube/jsonb_object.h"
 #include "protocol/member_list.h"
 #include "protocol/peer_message.h"
 

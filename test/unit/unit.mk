@@ -14,7 +14,7 @@ UNIT_CFLAGS = -std=gnu23 -g -O1 -Wall -Wno-ignored-attributes \
 
 # Both pure rooms, and what stands in for the server.  What a test does not call is
 # dropped, and with it what that uses of the server.
-UNIT_PURE = $(patsubst src/%.c,%.o,$(sort $(wildcard src/resource/*.c src/protocol/*.c))) \
+UNIT_PURE = $(patsubst src/%.c,%.o,$(sort $(wildcard src/kube/*.c src/protocol/*.c))) \
 	rules_server.o jsonb_server.o
 UNIT_LDFLAGS = -Wl,--gc-sections \
 	-L $(shell $(PG_CONFIG) --pkglibdir) -L $(shell $(PG_CONFIG) --libdir) \
@@ -27,7 +27,7 @@ build/unit/apply/%.o: UNIT_SANITIZE = $(APPLY_SANITIZE)
 test/unit/apply_test: UNIT_SANITIZE = $(APPLY_SANITIZE) \
 	-Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc,--wrap=free
 
-UNIT_HEADERS = $(wildcard src/*/*.h test/unit/*.h test/fuzz/*.h)
+UNIT_HEADERS = $(wildcard src/*/*.h src/*/*/*.h test/unit/*.h test/fuzz/*.h)
 define UNIT_COMPILE
 $(1)/%.o: $(2)/%.c $$(UNIT_HEADERS)
 	@$$(MKDIR_P) $$(@D)

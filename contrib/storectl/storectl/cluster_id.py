@@ -3,7 +3,7 @@
 from uuid import UUID
 
 FOUNDED, RECOVERED = 0x80, 0x81
-# Revisions from here on come from a faster clock; see src/cluster/revision_clock.h.
+# Revisions from here on come from a faster clock; see src/membership/revision_clock.h.
 HIGH_REVISION = 10**14
 SMALL_MARK = b"\x00\x04\x80"
 

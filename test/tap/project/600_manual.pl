@@ -37,7 +37,7 @@ while (my $command = shift @commands)
 }
 
 my $host = slurp_file("$top/doc/host-server.md");
-my $sources = join '', map { slurp_file($_) } glob "$top/src/*.c $top/src/*/*.c";
+my $sources = join '', map { slurp_file($_) } glob "$top/src/{,*/,*/*/}*.c";
 
 sub table_rows
 {

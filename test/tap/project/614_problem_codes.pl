@@ -14,7 +14,7 @@ sub text_of
 }
 
 my $manual = text_of('doc/monitoring.md');
-my $table = text_of('src/common/problem_codes.h');
+my $table = text_of('src/base/problem_codes.h');
 my @codes = $table =~ /^PROBLEM_CODE\(\w+, "(\w+)", SEVERITY_(\w+)\)$/mg;
 my %severity = @codes;
 
@@ -22,7 +22,7 @@ is(scalar keys %severity, scalar(() = $table =~ /^PROBLEM_CODE/mg), 'the codes a
 is_deeply([ $manual =~ /^\| `(\w+)` \| ([A-Z]+) \| [^|]+ \| [^|]+ \|$/mg ],
 	\@codes, 'the manual has each code, with its severity, a meaning and an action');
 
-my $sources = text_of('src/*/*.c', 'sql/schema/member_check.sql');
+my $sources = text_of('src/{*,*/*}/*.c', 'sql/schema/member_check.sql');
 is_deeply([ grep { $sources !~ /HEALTH_\U$_\E\b/ && $sources !~ /'$_'/ } sort keys %severity ],
 	[], 'the server can report each code');
 
@@ -40,7 +40,7 @@ my (undef, @alerts) = split /- alert: /, text_of('contrib/monitoring/alerts.yaml
 is_deeply([ grep { !(/^ +runbook: (\S+)$/m && -f "$ENV{TESTDIR}/$1") } @alerts ],
 	[], 'each alert names a page of the manual');
 
-my @states = text_of('src/admin/member_state.c') =~ /return "(\w+)";/g;
+my @states = text_of('src/api/admin/member_state.c') =~ /return "(\w+)";/g;
 my ($section) = $manual =~ /^## Member state\n(.*?)^##/ms;
 ok(@states, 'there are member states');
 is_deeply([ sort $section =~ /^\| `(\w+)` \|/mg ], [ sort @states ], 'the manual has each');

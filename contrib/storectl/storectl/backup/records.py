@@ -1,4 +1,4 @@
-"""Reads and writes the records of a snapshot file; see src/storage/backup_file.h."""
+"""Reads and writes the records of a snapshot file; see src/state/snapshot/backup_file.h."""
 
 import hashlib
 import struct

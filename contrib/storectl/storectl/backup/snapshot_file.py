@@ -1,4 +1,4 @@
-"""Reads the header and the end of a snapshot file.  src/storage/backup_file.h has the format."""
+"""Reads the header and the end of a snapshot file.  src/state/snapshot/backup_file.h has the format."""
 
 import hashlib
 import re

@@ -1,4 +1,4 @@
-"""The etcd clients that are connected to the members; see src/etcd/client_list.c."""
+"""The etcd clients that are connected to the members; see src/endpoint/client_list.c."""
 
 import http.client
 import ssl

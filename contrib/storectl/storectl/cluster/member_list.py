@@ -11,7 +11,7 @@ from storectl.output import wait_for
 
 # While "storectl member" admits a node, its list has only this entry, which is no member's name.
 SEED = "_seed"
-# The server has validated the setting; see src/common/initial_cluster.c.
+# The server has validated the setting; see src/base/initial_cluster.c.
 ENTRY = re.compile(r"([^=,\s]+)=(?:\[([^\]]+)\]|([^:,\s]+))(?::([0-9]+))?")
 
 

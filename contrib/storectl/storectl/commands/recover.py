@@ -49,7 +49,7 @@ NAMES_SHOWN = 20
 MIRROR_RECORDS = "store/mirror:"  # as in storectl.etcd.client, which needs gRPC
 START = "start its server"  # it is a member of the serving cluster
 RESCUE = 'see "Rescue discarded writes" in forks.md'
-# A member repeats a failed check of the others within 10 s; see src/admin/member_check.c.
+# A member repeats a failed check of the others within 10 s; see src/api/membership/member_check.c.
 SETTLING_SECONDS = 30
 CAUSED_BY_REBUILDING = (
     *("apply_backlog", "catching_up", "leader_unreachable", "member_lagging"),

@@ -11,10 +11,10 @@ from storectl.keys import NO_END, Record
 
 ROOT = b"root"
 USERS, ROLES, STATE = b"auth.user", b"auth.role", b"auth.state"
-# The hashes that src/etcd_api/password.c can check.
+# The hashes that src/api/etcd/password.c can check.
 BCRYPT = re.compile(rb"\$2[aby]\$(0[4-9]|1[0-4])\$[./A-Za-z0-9]{53}")
 
-# The limits of src/storage/auth_store.c.
+# The limits of src/state/access/auth_store.c.
 MAX_RECORDS, MAX_NAME_BYTES, MAX_USER_ROLES, MAX_ROLE_BYTES = 10_000, 255, 128, 256 * 1024
 
 

@@ -62,20 +62,20 @@ FIELDS = {
     "SnapshotResponse": "3:blob:bytes",
     "StatusRequest": "",
     "StatusResponse": "2:version:string",
-    # The store's own; see src/etcd_api/quota_list.c.  A limit of -1 is none.
+    # The store's own; see src/api/etcd/quota_list.c.  A limit of -1 is none.
     "Quota": "1:prefix:bytes 2:keys:int64 3:max_keys:int64 4:bytes:int64 5:max_bytes:int64",
     "QuotaListRequest": "1:key:bytes 2:range_end:bytes",
     "QuotaListResponse": "2:quotas:*Quota",
-    # See src/etcd_api/maintenance.c.
+    # See src/api/etcd/maintenance.c.
     "ClusterIdRequest": "",
     "ClusterIdResponse": "2:id:string",
-    # See src/etcd_api/postponed.c.
+    # See src/api/etcd/postponed.c.
     "AwaitDeletionRequest": "1:key:bytes 2:range_end:bytes",
-    # See src/storage/key_stamps.c.
+    # See src/state/keys/key_stamps.c.
     "Stamps": "1:key:bytes 2:create_revision:int64 3:mod_revision:int64 4:version:int64"
     " 5:expected:int64",
     "RestampRequest": "1:stamps:*Stamps",
-    # The records of src/storage/auth_store.c.
+    # The records of src/state/access/auth_store.c.
     "StoredUser": "1:verifier:bytes 2:roles:*bytes",
     "StoredRole": "1:permissions:*Permission",
     "StoredAuthState": "1:enabled:bool 2:changes:int64",

@@ -40,13 +40,13 @@ ACCESS = "role, grant or revoked certificate"
 TABLES = {LEASE, AUTH, QUOTA, ACCESS}
 PURGE = "purge of the history"
 LEASE_DIGEST = "SELECT sum(hashtextextended((id, ttl, role)::text, 0)) FROM store.leases"
-# These are the records that a new cluster inherits; see src/storage/cluster_data.h.
+# These are the records that a new cluster inherits; see src/state/cluster_data.h.
 RECORD_DIGESTS = """
     SELECT section = 'auth.quota' AS is_quota, section ^@ 'access.' AS is_access,
         sum(hashtextextended((section, encode(name, 'hex'), encode(value, 'hex'))::text, 0))
     FROM store.cluster_data WHERE section ~ '^(auth|access)[.]' GROUP BY 1, 2
 """
-# HistoryJump in src/storage/history_jump.h.
+# HistoryJump in src/state/history/history_jump.h.
 JUMPS = """
     SELECT name AS base, substr(value, 1, 8) AS last FROM store.cluster_data
     WHERE section = 'history.jumps'
@@ -58,7 +58,7 @@ HEADER = struct.Struct("=xB22xq30x5Hq8x")
 # Seven empty strings, padding and a length precede the request of a KEYS command.
 REQUEST_OFFSET = HEADER.size + 12
 TRANSACTION, COMPACT, KEYS = 6, 7, 9
-# KeyMethod in src/storage/key_request.h.  Compaction, expiry and alarms add no data.
+# KeyMethod in src/state/keys/key_request.h.  Compaction, expiry and alarms add no data.
 KEY_WRITES = {1: "etcd put", 2: "etcd delete", 3: "etcd transaction", 22: "etcd delete"}
 WITHOUT_HISTORY = {5: LEASE, 6: LEASE, 10: AUTH, 23: ACCESS, 24: "versions of migrated keys"}
 RECORD, QUOTA_SECTION = 21, b"\n\x0aauth.quota"

@@ -1,0 +1,335 @@
+/*-------------------------------------------------------------------------
+ *
+ * view_statement.c
+ *	  The running statements that write or lock rows of store.writable_resources.
+ *
+ * The view's trigger sees one row at a time.  These executor hooks do what concerns the whole
+ * statement: they give it a current snapshot (view_snapshot.c), let the trigger find its
+ * ON CONFLICT clause, and repeat it after a conflict (view_autocommit.c).
+ *
+ * A statement that selects rows for a write function gets a current snapshot too.
+ *
+ * Copyright (c) 2026, store contributors
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "api/view/view_statement.h"
+
+#include "access/xact.h"
+#include "api/api.h"
+#include "api/hooks.h"
+#include "api/view/pending_writes.h"
+#include "api/view/view_autocommit.h"
+#include "api/view/view_row.h"
+#include "api/view/view_scan.h"
+#include "api/view/view_snapshot.h"
+#include "api/plan_guard/write_calls.h"
+#include "catalog/objectaccess.h"
+#include "catalog/pg_namespace.h"
+#include "catalog/pg_proc.h"
+#include "base/compat.h"
+#include "base/release.h"
+#include "lib/ilist.h"
+#include "state/access/grant_policy.h"
+#include "utils/lsyscache.h"
+#include "utils/rel.h"
+#include "utils/snapmgr.h"
+
+/* It lives as long as the executor's memory. */
+typedef struct ViewStatement
+{
+	dlist_node	link;
+	EState	   *estate;
+	PlanState  *top;
+	bool		has_side_effects;	/* or might have: it calls a volatile function */
+	bool		lacks_barrier;
+	uint64		grants;			/* the digest of those in its plan */
+	MemoryContextCallback unlink;
+} ViewStatement;
+
+static ExecutorStart_hook_type prev_executor_start_hook = NULL;
+static ExecutorRun_hook_type prev_executor_run_hook = NULL;
+static ExecutorFinish_hook_type prev_executor_finish_hook = NULL;
+static object_access_hook_type prev_object_access_hook = NULL;
+
+/* The newest is first. */
+static dlist_head statements = DLIST_STATIC_INIT(statements);
+
+/* The executor announces each function of a plan when it starts. */
+static bool is_counting = false;
+static uint64 n_volatile_calls = 0;
+
+/* ------------------------------------------------------------------------
+ * For the trigger
+ * ------------------------------------------------------------------------
+ */
+
+/* Each plan node has its own copy of the relation's triggers. */
+static bool
+has_fired(const PlanState *state, const TriggerData *trigger)
+{
+	const TriggerDesc *triggers = state != NULL && IsA(state, ModifyTableState) ?
+		((const ModifyTableState *) state)->resultRelInfo->ri_TrigDesc : NULL;
+
+	for (int i = 0; triggers != NULL && i < triggers->numtriggers; i++)
+	{
+		if (&triggers->triggers[i] == trigger->tg_trigger)
+			return true;
+	}
+	return false;
+}
+
+ModifyTableState *
+view_statement_of(const TriggerData *trigger)
+{
+	dlist_iter	iterator;
+
+	dlist_foreach(iterator, &statements)
+	{
+		const ViewStatement *statement = dlist_container(ViewStatement, link, iterator.cur);
+
+		if (has_fired(statement->top, trigger))
+			return (ModifyTableState *) statement->top;
+		foreach_ptr(PlanState, state, statement->estate->es_auxmodifytables)
+		{
+			if (has_fired(state, trigger))
+				return (ModifyTableState *) state;
+		}
+	}
+	return NULL;
+}
+
+OnConflictAction
+view_conflict_action(const ModifyTableState *insert)
+{
+	return insert != NULL ? ((ModifyTable *) insert->ps.plan)->onConflictAction : ONCONFLICT_NONE;
+}
+
+/* The executor has prepared these expressions as for a table. */
+bool
+view_conflict_update(ModifyTableState *insert, Row *existing, Row *excluded, Row *updated)
+{
+	OnConflictSetState *clause = insert->resultRelInfo->ri_onConflict;
+	ExprContext *context = insert->ps.ps_ExprContext;
+	bool		holds;
+
+	context->ecxt_scantuple = clause->oc_Existing;
+	context->ecxt_innertuple = ExecGetReturningSlot(insert->ps.state, insert->resultRelInfo);
+	context->ecxt_outertuple = NULL;
+	view_row_store(existing, context->ecxt_scantuple);
+	view_row_store(excluded, context->ecxt_innertuple);
+	holds = ExecQual(clause->oc_WhereClause, context);
+	if (holds)
+		*updated = view_row_of_slot(ExecProject(clause->oc_ProjInfo));
+	ExecClearTuple(context->ecxt_scantuple);
+	ExecClearTuple(context->ecxt_innertuple);
+	return holds;
+}
+
+/* ------------------------------------------------------------------------
+ * Hooks
+ * ------------------------------------------------------------------------
+ */
+
+static bool
+may_have_side_effects(Oid function)
+{
+	static const char *const harmless[] = {
+		"clock_timestamp", "gen_random_uuid", "random", "timeofday", "uuidv4", "uuidv7"
+	};
+
+	if (func_volatile(function) != PROVOLATILE_VOLATILE)
+		return false;
+	for (int i = 0; i < lengthof(harmless); i++)
+	{
+		if (get_func_namespace(function) == PG_CATALOG_NAMESPACE &&
+			strcmp(get_func_name(function), harmless[i]) == 0)
+			return false;
+	}
+	return !view_is_function(function, "lock_row");
+}
+
+static void
+on_object_access(ObjectAccessType access, Oid class, Oid object, int column, void *argument)
+{
+	if (prev_object_access_hook)
+		prev_object_access_hook(access, class, object, column, argument);
+	if (is_counting && access == OAT_FUNCTION_EXECUTE && may_have_side_effects(object))
+		n_volatile_calls++;
+}
+
+static bool
+locks_view(const PlannedStmt *plan, LOCKMODE weakest)
+{
+	foreach_ptr(RangeTblEntry, entry, plan->rtable)
+	{
+		if (entry->relkind == RELKIND_VIEW && entry->rellockmode >= weakest &&
+			release_owns_relation(entry->relid, VIEW_NAME))
+			return true;
+	}
+	return false;
+}
+
+static void
+unlink_statement(void *argument)
+{
+	dlist_delete(&((ViewStatement *) argument)->link);
+}
+
+static void
+start_executor(QueryDesc *query, int flags)
+{
+	(prev_executor_start_hook ? prev_executor_start_hook : standard_ExecutorStart) (query, flags);
+	if (pending_writes_exist() && (flags & EXEC_FLAG_EXPLAIN_ONLY) == 0 &&
+		locks_view(query->plannedstmt, AccessShareLock))
+		view_scan_narrow(query);
+}
+
+static void
+start_statement(QueryDesc *query, int flags, bool lacks_barrier, uint64 grants)
+{
+	bool		was_counting = is_counting;
+	uint64		n_before = n_volatile_calls;
+	ViewStatement *statement;
+
+	is_counting = true;
+	PG_TRY();
+	{
+		start_executor(query, flags);
+	}
+	PG_CATCH();
+	{
+		is_counting = was_counting;
+		PG_RE_THROW();
+	}
+	PG_END_TRY();
+	is_counting = was_counting;
+
+	statement = MemoryContextAlloc(query->estate->es_query_cxt, sizeof(ViewStatement));
+	*statement = (ViewStatement) {
+		.estate = query->estate,
+		.top = query->planstate,
+		.has_side_effects = n_volatile_calls != n_before,
+		.lacks_barrier = lacks_barrier,
+		.grants = grants,
+		.unlink = {unlink_statement, statement}
+	};
+	dlist_push_head(&statements, &statement->link);
+	MemoryContextRegisterResetCallback(query->estate->es_query_cxt, &statement->unlink);
+}
+
+/* A repetition shares the plan of a statement that is still running. */
+static uint64
+planned_grants(const QueryDesc *repetition)
+{
+	dlist_iter	iterator;
+
+	dlist_foreach(iterator, &statements)
+	{
+		const ViewStatement *statement = dlist_container(ViewStatement, link, iterator.cur);
+
+		if (statement->estate->es_plannedstmt->planTree == repetition->plannedstmt->planTree)
+			return statement->grants;
+	}
+	elog(ERROR, "could not find the statement that is repeated");
+}
+
+static void
+on_executor_start(QueryDesc *query, int flags)
+{
+	uint64		confirmed = 0;
+	uint64		grants;
+	bool		lacks_barrier = false;
+
+	/* Writes and FOR UPDATE take at least this lock.  A read-only transaction cannot write. */
+	if ((flags & EXEC_FLAG_EXPLAIN_ONLY) != 0 || XactReadOnly ||
+		!(locks_view(query->plannedstmt, RowShareLock) ||
+		  write_call_plan_is_marked(query->plannedstmt)))
+	{
+		start_executor(query, flags);
+		return;
+	}
+
+	/* view_autocommit.c decides whether a repetition needs a barrier. */
+	if (view_autocommit_is_repeating(query))
+		grants = planned_grants(query);
+	else
+	{
+		grants = grant_policy_digest();
+		api_check_member("a write to the store");
+		lacks_barrier = view_autocommit_defers_barrier(query);
+		if (!lacks_barrier)
+			confirmed = api_barrier();
+	}
+	if (!IsolationUsesXactSnapshot())
+		view_snapshot_renew(query);
+	grant_policy_check_plan(query->plannedstmt, grants);
+	PushActiveSnapshot(query->snapshot);
+	start_statement(query, flags, lacks_barrier, grants);
+	if (IsolationUsesXactSnapshot() && locks_view(query->plannedstmt, AccessShareLock))
+		view_snapshot_check(query, confirmed);
+	PopActiveSnapshot();
+}
+
+static const ViewStatement *
+find_statement(const QueryDesc *query)
+{
+	dlist_iter	iterator;
+
+	dlist_foreach(iterator, &statements)
+	{
+		const ViewStatement *statement = dlist_container(ViewStatement, link, iterator.cur);
+
+		if (statement->estate == query->estate)
+			return statement;
+	}
+	return NULL;
+}
+
+static void
+on_executor_run(QueryDesc *query, ScanDirection direction, uint64 count EXECUTE_ONCE_PARAMETER)
+{
+	ExecutorRun_hook_type run =
+		prev_executor_run_hook ? prev_executor_run_hook : standard_ExecutorRun;
+	const ViewStatement *statement = find_statement(query);
+	bool		may_commit;
+
+	if (statement == NULL)
+	{
+		run(query, direction, count EXECUTE_ONCE_ARGUMENT);
+		return;
+	}
+	may_commit = !statement->has_side_effects && view_autocommit_applies(query);
+	PushActiveSnapshot(query->snapshot);
+	if (may_commit || statement->lacks_barrier)
+		view_autocommit_run(query, run, may_commit, statement->lacks_barrier);
+	else
+		run(query, direction, count EXECUTE_ONCE_ARGUMENT);
+	PopActiveSnapshot();
+}
+
+/* This completes the CTEs that write. */
+static void
+on_executor_finish(QueryDesc *query)
+{
+	bool		is_ours = find_statement(query) != NULL;
+
+	if (is_ours)
+		PushActiveSnapshot(query->snapshot);
+	(prev_executor_finish_hook ? prev_executor_finish_hook : standard_ExecutorFinish) (query);
+	if (is_ours)
+		PopActiveSnapshot();
+}
+
+void
+view_statement_init(void)
+{
+	prev_executor_start_hook = ExecutorStart_hook;
+	ExecutorStart_hook = on_executor_start;
+	prev_executor_run_hook = ExecutorRun_hook;
+	ExecutorRun_hook = on_executor_run;
+	prev_executor_finish_hook = ExecutorFinish_hook;
+	ExecutorFinish_hook = on_executor_finish;
+	prev_object_access_hook = object_access_hook;
+	object_access_hook = on_object_access;
+}

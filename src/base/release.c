@@ -1,0 +1,212 @@
+/*-------------------------------------------------------------------------
+ *
+ * release.c
+ *	  Which release's SQL objects are installed in this database.
+ *
+ * Changes to pg_extension send no invalidation in older PostgreSQL versions.  Creating,
+ * updating or dropping the extension always changes pg_proc, so the cache follows that.
+ *
+ * Copyright (c) 2026, store contributors
+ *
+ *-------------------------------------------------------------------------
+ */
+#include "base/release.h"
+
+#include "access/genam.h"
+#include "access/htup_details.h"
+#include "access/table.h"
+#include "catalog/dependency.h"
+#include "catalog/namespace.h"
+#include "catalog/pg_depend.h"
+#include "catalog/pg_extension.h"
+#include "catalog/pg_language.h"
+#include "catalog/pg_proc.h"
+#include "commands/extension.h"
+#include "funcapi.h"
+#include "miscadmin.h"
+#include "utils/builtins.h"
+#include "utils/fmgroids.h"
+#include "utils/inval.h"
+#include "utils/lsyscache.h"
+#include "utils/rel.h"
+#include "utils/syscache.h"
+
+static uint64 invalidations = 0;	/* 0: the callbacks are not registered yet */
+static Release cached_release;
+static Oid	cached_schema;
+
+char *
+release_installed_name(void)
+{
+	Relation	extensions = table_open(ExtensionRelationId, AccessShareLock);
+	char	   *release = NULL;
+	ScanKeyData key;
+	SysScanDesc scan;
+	HeapTuple	tuple;
+
+	ScanKeyInit(&key, Anum_pg_extension_extname, BTEqualStrategyNumber, F_NAMEEQ,
+				CStringGetDatum("store"));
+	scan = systable_beginscan(extensions, ExtensionNameIndexId, true, NULL, 1, &key);
+	tuple = systable_getnext(scan);
+	if (HeapTupleIsValid(tuple))
+	{
+		bool		isnull;
+		Datum		value = heap_getattr(tuple, Anum_pg_extension_extversion,
+										 RelationGetDescr(extensions), &isnull);
+
+		if (!isnull)
+			release = TextDatumGetCString(value);
+	}
+	systable_endscan(scan);
+	table_close(extensions, AccessShareLock);
+	return release;
+}
+
+/*
+ * Every build before release 0.1 also called itself 0.1.  Tell them apart by how many C
+ * functions they declare, and with how many arguments in total.
+ */
+static Release
+identify_by_functions(void)
+{
+	Relation	depends = table_open(DependRelationId, AccessShareLock);
+	int			n_functions = 0;
+	int			n_arguments = 0;
+	ScanKeyData keys[2];
+	SysScanDesc scan;
+	HeapTuple	tuple;
+
+	ScanKeyInit(&keys[0], Anum_pg_depend_refclassid, BTEqualStrategyNumber, F_OIDEQ,
+				ObjectIdGetDatum(ExtensionRelationId));
+	ScanKeyInit(&keys[1], Anum_pg_depend_refobjid, BTEqualStrategyNumber, F_OIDEQ,
+				ObjectIdGetDatum(get_extension_oid("store", true)));
+	scan = systable_beginscan(depends, DependReferenceIndexId, true, NULL, 2, keys);
+	while ((tuple = systable_getnext(scan)) != NULL)
+	{
+		Form_pg_depend member = (Form_pg_depend) GETSTRUCT(tuple);
+		HeapTuple	function;
+		Oid		   *types;
+		char	  **names;
+		char	   *modes;
+
+		if (member->classid != ProcedureRelationId || member->deptype != DEPENDENCY_EXTENSION)
+			continue;
+		function = SearchSysCache1(PROCOID, ObjectIdGetDatum(member->objid));
+		if (function == NULL)
+			continue;
+		if (((Form_pg_proc) GETSTRUCT(function))->prolang == ClanguageId)
+		{
+			n_functions++;
+			n_arguments += get_func_arg_info(function, &types, &names, &modes);
+		}
+		ReleaseSysCache(function);
+	}
+	systable_endscan(scan);
+	table_close(depends, AccessShareLock);
+
+	if (n_functions == 61 && n_arguments == 331)
+		return RELEASE_0_1;
+	return n_functions == 49 && n_arguments == 269 ? RELEASE_PREVIEW : RELEASE_UNKNOWN;
+}
+
+static Release
+identify_release(void)
+{
+	Release		counted = RELEASE_NONE;
+
+	for (;;)
+	{
+		char	   *name = release_installed_name();
+
+		if (name == NULL)
+			return RELEASE_NONE;
+		if (strcmp(name, "0.5") == 0)
+			return RELEASE_0_5;
+		if (strcmp(name, "0.4") == 0)
+			return RELEASE_0_4;
+		if (strcmp(name, "0.3") == 0)
+			return RELEASE_0_3;
+		if (strcmp(name, "0.2") == 0)
+			return RELEASE_0_2;
+		if (strcmp(name, "0.1") != 0)
+			return RELEASE_UNKNOWN;
+		if (counted != RELEASE_NONE)
+			return counted;
+
+		/* The installation script and pg_upgrade create the functions one at a time. */
+		if (IsBinaryUpgrade ||
+			(creating_extension && CurrentExtensionObject == get_extension_oid("store", true)))
+			return RELEASE_0_1;
+
+		/* Then read the name again, because an update may have committed meanwhile. */
+		counted = identify_by_functions();
+	}
+}
+
+static void
+count_invalidation(Datum arg, int cache, uint32 hash)
+{
+	invalidations++;
+}
+
+static void
+refresh_cache(void)
+{
+	static uint64 cached_at = 0;
+
+	if (invalidations == 0)
+	{
+		CacheRegisterSyscacheCallback(PROCOID, count_invalidation, (Datum) 0);
+		CacheRegisterSyscacheCallback(NAMESPACEOID, count_invalidation, (Datum) 0);
+		invalidations = 1;
+	}
+	if (cached_at != invalidations || creating_extension)
+	{
+		/* Reading the catalog can itself process invalidations. */
+		uint64		before = invalidations;
+
+		cached_release = identify_release();
+		cached_schema = get_namespace_oid(STORE_SCHEMA, true);
+		cached_at = creating_extension ? 0 : before;
+	}
+}
+
+Release
+release_installed(void)
+{
+	refresh_cache();
+	return cached_release;
+}
+
+bool
+release_owns_schema(Oid schema)
+{
+	refresh_cache();
+	return OidIsValid(schema) && schema == cached_schema && cached_release != RELEASE_NONE;
+}
+
+bool
+release_owns_relation(Oid relation, const char *name)
+{
+	Oid			schema = get_rel_namespace(relation);
+
+	return release_owns_schema(schema) && relation == get_relname_relid(name, schema);
+}
+
+const char *
+release_unsupported(const char **hint)
+{
+	Release		release = release_installed();
+
+	if (release == RELEASE_PREVIEW)
+	{
+		*hint = "Run ALTER EXTENSION store UPDATE as a superuser on every member.";
+		return "the SQL objects of extension \"store\" predate release 0.1 and must be migrated";
+	}
+	if (release == RELEASE_UNKNOWN)
+	{
+		*hint = "Install the library that matches the SQL objects, and restart the server. To leave a development build, use its store.export().";
+		return "the SQL objects of extension \"store\" are not supported by library version " STORE_RELEASE;
+	}
+	return NULL;
+}
