@@ -136,7 +136,7 @@ tap: build/raft/raft_replay
 .PHONY: soak
 soak:
 	SOAK_SECONDS=$$(($(MINUTES) * 60)) \
-	$(MAKE) tap PROVE_TESTS=test/tap/033_soak.pl PROVE_FLAGS=--verbose
+	$(MAKE) tap PROVE_TESTS=test/tap/sql/033_soak.pl PROVE_FLAGS=--verbose
 
 # As root: FOLDER keeps the base system and the images for the next time.
 .PHONY: container
@@ -170,7 +170,7 @@ help:
 	@echo 'make serve-site      the same with its search, on http://127.0.0.1:8000'
 	@echo 'make installcheck    SQL tests in database "postgres" of the server at PGHOST, PGPORT,'
 	@echo '                     which must preload store and not have the extension yet'
-	@echo 'make tap             tests with several servers (PROVE_TESTS=test/tap/x.pl for one)'
+	@echo 'make tap             tests with several servers (PROVE_TESTS=FILE for one)'
 	@echo 'make upgrades        rolling upgrade, SQL tests and examples of every earlier release'
 	@echo 'make major-upgrade   three members from PostgreSQL 15 to 18, under load'
 	@echo 'make raft-traces     golden traces of the consensus core'

@@ -9,7 +9,7 @@ KUBERNETES_PAGES = doc/kubernetes.md doc/migration.md doc/api-mirror.md doc/undo
 
 .PHONY: kubernetes kubernetes-cluster kubernetes-undelete helm
 kubernetes:
-	$(MAKE) tap PROVE_TESTS='test/tap/103_docs.pl :: $(KUBERNETES_PAGES)' \
+	$(MAKE) tap PROVE_TESTS='test/tap/project/103_docs.pl :: $(KUBERNETES_PAGES)' \
 		PROVE_FLAGS=--verbose
 
 kubernetes-cluster:

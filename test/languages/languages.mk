@@ -29,6 +29,6 @@ languages: language-drivers
 	cd examples/operator && go build -o '$(LIBRARIES)/sites' . && \
 		go build -o '$(LIBRARIES)/calls' '$(CURDIR)/test/languages/calls.go'
 	LIBRARIES='$(LIBRARIES)' LANGUAGES='$(LANGUAGES)' $(MAKE) tap PROVE_FLAGS=--verbose \
-		PROVE_TESTS='test/tap/151_operators.pl test/tap/152_drivers.pl'
+		PROVE_TESTS='test/tap/sql/151_operators.pl test/tap/sql/152_drivers.pl'
 	LIBRARIES='$(LIBRARIES)' LANGUAGES='$(LANGUAGES)' $(MAKE) tap PROVE_FLAGS=--verbose \
-		PROVE_TESTS='test/tap/103_docs.pl :: doc/languages.md'
+		PROVE_TESTS='test/tap/project/103_docs.pl :: doc/languages.md'

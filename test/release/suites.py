@@ -21,7 +21,7 @@ CLUSTER_PARTS = 5
 MUTANT_PARTS = 16
 
 # pg_repack is packaged only for the distribution's version, which "assert" is built from.
-REPACK_TEST = "test/tap/083_repack.pl"
+REPACK_TEST = "test/tap/host/083_repack.pl"
 
 RAFT_TESTS = {"raft-sim": "test/raft/sim*", "raft-traces": "test/raft/trace*"}
 
@@ -114,12 +114,12 @@ def suites(checkout: Checkout) -> dict[str, list[Part]]:
     storage = ("scripts/storage-torture", "test/storage/*")
     storage_torture = part(f"ROUNDS=50 {storage[0]}", count_totals, *storage, min_tests=50)
     compare = "test/kubernetes/compare.pl"
-    torture = "test/tap/093_torture.pl"
+    torture = "test/tap/replication/093_torture.pl"
     tenants = checkout.files("bench/*") - checkout.files("bench/results/*", "*.md")
     browser = "test/timeline/browser.py"
     mirror = "test/mirror/real_etcd.pl"
-    languages = ("test/tap/15[12]_*.pl", "test/tap/103_docs.pl")
-    watches = ("test/tap/041_*.pl", "test/tap/*/510_*.pl")
+    languages = ("test/tap/15[12]_*.pl", "test/tap/project/103_docs.pl")
+    watches = ("test/tap/watch/041_*.pl", "test/tap/*/510_*.pl")
     helm = ("test/tap/*/533_*.pl", "test/tap/*/552_*.pl", "test/tap/*/57[456]_*.pl")
     newest = "KEEP=1 make -s check-storectl-newest"
     return {
@@ -136,7 +136,7 @@ def suites(checkout: Checkout) -> dict[str, list[Part]]:
             installed("kubernetes-validation", compare, "test/kubernetes/validation.py"),
             installed("quantity-compare", "test/quantity/*"),
         ],
-        "kubernetes-manual": [installed("kubernetes", "test/tap/103_docs.pl")],
+        "kubernetes-manual": [installed("kubernetes", "test/tap/project/103_docs.pl")],
         "kubernetes-cluster": [
             installed("kubernetes-cluster", "test/kubernetes/cluster.pl", min_tests=22)
         ],
@@ -154,7 +154,7 @@ def suites(checkout: Checkout) -> dict[str, list[Part]]:
         "tenant-drill": [part("make -s tenant-drill", count_prove, *tenants)],
         "dear-calls": [installed("dear-calls MINUTES=5", "test/dear_calls/*", min_tests=21)],
         "watch-check": [installed("watch-check MINUTES=5", *watches, min_tests=10)],
-        "soak": [installed("soak MINUTES=5", "test/tap/033_soak.pl", min_tests=10)],
+        "soak": [installed("soak MINUTES=5", "test/tap/sql/033_soak.pl", min_tests=10)],
         "torture": [
             installed("torture MINUTES=10", torture),
             installed("torture MINUTES=10 LINK_MS=1 FLUSH_MS=2", torture),

@@ -1,6 +1,6 @@
 # Which tests scripts/check runs, and in which order.
 
-tap_files = $(foreach number,$(1),$(wildcard test/tap/$(number)_*.pl test/tap/*/$(number)_*.pl))
+tap_files = $(foreach number,$(1),$(wildcard test/tap/*/$(number)_*.pl))
 
 # Plain "scripts/check" runs these: the short files, and the main ones of each topic.  Together they
 # take about 10 minutes on 2 cores.
@@ -17,7 +17,7 @@ TAP_LONGEST = $(call tap_files, \
 	661 162 169 380 160 093 060 103 480 220 471 166 401 570 095 164 433 070 432 574 593 530 163 \
 	290 411 743 742 020 071 575 434 022 430 161 400 030 051 705 576 703 701 700 706 707 533)
 TAP_TESTS_FILES = $(TAP_LONGEST) \
-	$(filter-out $(TAP_LONGEST),$(sort $(wildcard test/tap/*.pl test/tap/*/*.pl)))
+	$(filter-out $(TAP_LONGEST),$(sort $(wildcard test/tap/*/*.pl)))
 TAP_SLOW = $(filter-out $(TAP_QUICK),$(TAP_TESTS_FILES))
 
 .PHONY: list-tap list-tap-quick list-tap-slow list-tests

@@ -4,7 +4,7 @@
 #		[LINK_MS=n] [FLUSH_MS=n]	delays of all links and flushes, also between faults
 #   make torture-selftest
 #
-# It needs servers, which test/tap/093_torture.pl starts from what is installed.
+# It needs servers, which test/tap/replication/093_torture.pl starts from what is installed.
 
 TORTURE_DIR := $(patsubst %/,%,$(dir $(lastword $(MAKEFILE_LIST))))
 TORTURE_CFLAGS = -std=gnu23 -O2 -g -D_GNU_SOURCE -Wall -Wextra -Werror -pthread
@@ -34,7 +34,7 @@ torture: build/torture
 	TORTURE_RATE='$(RATE)' TORTURE_FAULTS='$(FAULTS)' \
 	TORTURE_LINK_MS='$(LINK_MS)' TORTURE_FLUSH_MS='$(FLUSH_MS)' \
 	$(if $(SHM),$(TORTURE_DIR)/with_shm $(SHM)) \
-	$(MAKE) tap PROVE_TESTS=test/tap/093_torture.pl PROVE_FLAGS=--verbose
+	$(MAKE) tap PROVE_TESTS=test/tap/replication/093_torture.pl PROVE_FLAGS=--verbose
 
 # Each history that was doctored must be rejected, for the reason it names.
 torture-selftest: build/torture

@@ -2,7 +2,7 @@
 #
 #   make watch-check [MINUTES=5] [SEED=n] [RATE=60]
 #
-# It needs servers, which test/tap/041_watch_check.pl starts from what is
+# It needs servers, which test/tap/watch/041_watch_check.pl starts from what is
 # installed; "make tap" runs that for half a minute.  Then 510_watch_failover.pl
 # takes the example clients through partitions and member removals for as long.
 
@@ -39,4 +39,4 @@ tap: build/watch_check $(WATCH_EXAMPLES)
 watch-check: build/watch_check
 	WATCH_SECONDS=$$(($(MINUTES) * 60)) WATCH_RATE='$(RATE)' \
 	$(MAKE) tap PROVE_FLAGS=--verbose \
-		PROVE_TESTS='test/tap/041_watch_check.pl test/tap/sql/510_watch_failover.pl'
+		PROVE_TESTS='test/tap/watch/041_watch_check.pl test/tap/watch/510_watch_failover.pl'
