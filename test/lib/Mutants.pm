@@ -5,7 +5,7 @@
 #
 #	mutant NAME
 #	rule WHAT IT BREAKS
-#	KEY VALUE			whatever else the runner wants to know
+#	test NAME			of sql_tests/sql, the path of a cluster test, raft-sim or raft-traces
 #	file NAME
 #	<<<
 #	old text			must occur exactly once; white space does not matter
@@ -14,7 +14,8 @@
 #	>>>
 #
 # A mutant may have several pairs of "file" and text.  When the sources change
-# so that an old text is no longer found, the run fails: move the mutant along.
+# so that an old text is no longer found, scripts/check-style fails.  Update the
+# mutant, or delete it if the behavior is gone.
 #
 # Copyright (c) 2026, store contributors
 
