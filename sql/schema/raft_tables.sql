@@ -15,7 +15,13 @@ CREATE TABLE store.raft_state
 	database oid NOT NULL,
 	place text NOT NULL,
 	start bigint NOT NULL,
-	shut_out text NOT NULL
+	detach_message text NOT NULL,
+	stage text NOT NULL,
+	detach_cause text,
+	may_resume boolean NOT NULL,
+	successor uuid,
+	start_index bigint,
+	evidence text
 )
 WITH (fillfactor = 50);
 COMMENT ON TABLE store.raft_state IS
@@ -24,8 +30,15 @@ COMMENT ON COLUMN store.raft_state.place IS
 	'where the data folder was on its disk when this member last ran; a copy is elsewhere';
 COMMENT ON COLUMN store.raft_state.start IS
 	'number of the newest start of this member';
-COMMENT ON COLUMN store.raft_state.shut_out IS
-	'why the other members refuse this one, or that they removed it; empty if neither';
+COMMENT ON COLUMN store.raft_state.detach_message IS 'why this member is detached, for people';
+COMMENT ON COLUMN store.raft_state.stage IS 'unjoined, catching_up, joined, removed or detached';
+COMMENT ON COLUMN store.raft_state.detach_cause IS
+	'why this member is detached, as a code of store.problems';
+COMMENT ON COLUMN store.raft_state.may_resume IS 'can store.keep_identity() end the detachment?';
+COMMENT ON COLUMN store.raft_state.successor IS 'the recovered cluster that has replaced this one';
+COMMENT ON COLUMN store.raft_state.start_index IS
+	'end of the Raft log when the incarnation began that diverged';
+COMMENT ON COLUMN store.raft_state.evidence IS 'the damage that was found, for people';
 
 -- The newest start of each other member that this one has heard of, and what it is
 -- known to have applied, and so to have had in its log.

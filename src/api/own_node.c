@@ -123,14 +123,18 @@ recover_decide(RecoverVerb verb, const pg_uuid_t *cluster_id)
 }
 
 void
-recover_stop(RecoverVerb verb, const pg_uuid_t *cluster_id, const char *reason)
+recover_stop(RecoverVerb verb, const pg_uuid_t *cluster_id, ProblemCode cause,
+			 const pg_uuid_t *successor, const char *message)
 {
-	RecoverRequest request = {.verb = verb, .cluster_id = *cluster_id};
+	RecoverRequest request = {.verb = verb, .cluster_id = *cluster_id, .cause = cause};
 	RequestId	id;
 	Answer		answer;
 
-	memcpy(request.reason, reason,
-		   pg_mbcliplen(reason, strlen(reason), sizeof(request.reason) - 1));
+	Assert((successor != NULL) == (cause == HEALTH_CLUSTER_REPLACED));
+	if (successor != NULL)
+		request.successor = *successor;
+	memcpy(request.message, message,
+		   pg_mbcliplen(message, strlen(message), sizeof(request.message) - 1));
 	request_begin(&id);
 	request_call(QUEUED_RECOVER, &id, (char *) &request, sizeof(request), &answer);
 }

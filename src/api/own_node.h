@@ -44,7 +44,11 @@ extern bool bootstrap_lock(bool wait);
 /* Pass an operator's decision to the raft worker; cluster_id may be NULL. */
 extern Answer recover_decide(RecoverVerb verb, const pg_uuid_t *cluster_id);
 
-/* Have the raft worker stop this member of that cluster: RECOVER_DETACH or RECOVER_YIELD. */
-extern void recover_stop(RecoverVerb verb, const pg_uuid_t *cluster_id, const char *reason);
+/*
+ * Have the raft worker stop this member of that cluster: RECOVER_DETACH or RECOVER_YIELD.
+ * Only HEALTH_CLUSTER_REPLACED has a successor.
+ */
+extern void recover_stop(RecoverVerb verb, const pg_uuid_t *cluster_id, ProblemCode cause,
+						 const pg_uuid_t *successor, const char *message);
 
 #endif							/* STORE_OWN_NODE_H */

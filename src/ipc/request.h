@@ -22,6 +22,7 @@
 #include "base/shared_memory.h"
 #include "protocol/command.h"
 #include "base/compat.h"
+#include "base/problem.h"
 #include "ipc/raft_queue.h"
 #include "protocol/member_list.h"
 #include "utils/uuid.h"
@@ -102,7 +103,9 @@ typedef struct RecoverRequest
 {
 	RecoverVerb verb;
 	pg_uuid_t	cluster_id;		/* what is given up; WITHOUT_QUORUM, DETACH, YIELD */
-	char		reason[256];	/* to follow "this node is detached: "; DETACH, YIELD */
+	ProblemCode cause;			/* DETACH, YIELD */
+	pg_uuid_t	successor;		/* if the cause is HEALTH_CLUSTER_REPLACED */
+	char		message[256];	/* to follow "this node is detached: "; DETACH, YIELD */
 	char		snapshot[MAXPGPATH];	/* file to load, or empty; AS_NEW_CLUSTER only */
 	bool		discards_unreadable;	/* rows that cannot be read; AS_NEW_CLUSTER only */
 	uint64		after_revision; /* the new revisions exceed this too; AS_NEW_CLUSTER only */

@@ -412,7 +412,7 @@ found_cluster(const FormerMember *former, uint64 applied)
 	worker_begin("founding a new cluster");
 	founding.limitation = history_jump_limitation();
 	founding_describe_cluster(next);
-	if (former->state.node_id != 0 && standing_of(&former->state) != STANDING_UNJOINED)
+	if (former->state.node_id != 0 && former->state.stage != STAGE_UNJOINED)
 		next->cluster_id = cluster_id_draw(&former->state.cluster_id, GetCurrentTimestamp());
 	worker_commit();
 	next->term = next->base_term = former->state.term + 1;

@@ -504,7 +504,7 @@ static bool
 may_adopt(const QueuedRecord *record, const RaftState *former)
 {
 	const AdoptRequest *request = (const AdoptRequest *) record->data;
-	bool		unjoined = standing_of(former) == STANDING_UNJOINED;
+	bool		unjoined = former->stage == STAGE_UNJOINED;
 
 	if (!unjoined && (request->is_pledge || configuration_current()->n_members > 1))
 		return request_refuse(&record->request, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
@@ -560,7 +560,7 @@ membership_change_adopt(const QueuedRecord *record)
 	state.start = former->start;
 	state.cluster_id = request->cluster_id;
 	state.node_id = request->node_id;
-	standing_assign(&state, request->is_pledge ? STANDING_UNJOINED : STANDING_CATCHING_UP);
+	state.stage = request->is_pledge ? STAGE_UNJOINED : STAGE_CATCHING_UP;
 	if (request->is_pledge)
 	{
 		log_store_write_state(&state);

@@ -23,13 +23,13 @@
 #include "membership/standing.h"
 #include "ipc/check_status.h"
 #include "ipc/damage.h"
-#include "mb/pg_wchar.h"
 #include "ipc/copy_status.h"
 #include "ipc/read_index.h"
 #include "ipc/request.h"
 #include "consensus/configuration.h"
 #include "consensus/detach_reason.h"
 #include "consensus/incarnation.h"
+#include "protocol/cluster_id.h"
 #include "storage/ipc.h"
 #include "utils/memutils.h"
 #include "ipc/worker.h"
@@ -42,7 +42,7 @@
 	" To create a new cluster from its data, call store.restore_as_new_cluster()." \
 	" Otherwise, call store.rejoin() to rebuild it."
 
-#define SHUT_OUT_HINT \
+#define REBUILD_HINT \
 	"Call store.rejoin() to rebuild this member," \
 	" or store.restore_as_new_cluster() to create a new cluster from its data." \
 	" If no member is serving, run \"storectl recover\"."
@@ -58,53 +58,62 @@ static struct
 static RequestId served;
 
 static bool
-has_mark(const RaftState *state, const char *mark)
+is_detached_for(const RaftState *state, ProblemCode cause)
 {
-	return strncmp(state->shut_out, mark, strlen(mark)) == 0;
+	return state->stage == STAGE_DETACHED && state->reason.cause == cause;
 }
 
 static bool
 has_diverged(const RaftState *state)
 {
-	return has_mark(state, DIVERGED_MARK) || has_mark(state, DATA_DAMAGED_MARK);
+	return is_detached_for(state, HEALTH_STATE_DIVERGED) ||
+		is_detached_for(state, HEALTH_DATA_DAMAGED);
 }
 
 static bool
 is_damaged(const RaftState *state)
 {
-	return has_mark(state, DAMAGED_MARK);
+	return is_detached_for(state, HEALTH_LOG_DAMAGED);
 }
 
-/* Return the evidence in a reason.  Releases before 0.4 stored none. */
 static const char *
 stored_evidence(const RaftState *state)
 {
-	const char *colon = strstr(state->shut_out, ": ");
-
-	return colon != NULL && colon[2] != '\0' ? colon + 2 : "entries are missing or cannot be read";
+	return state->reason.evidence[0] != '\0' ? state->reason.evidence :
+		"entries are missing or cannot be read";
 }
 
-/* Tell whether the stored state forbids this member to take part. */
+/* Tell whether the stored stage lets this member vote and acknowledge. */
 static bool
-is_shut_out(const RaftState *state)
+may_take_part(const RaftState *state)
 {
-	return state->shut_out[0] != '\0' && standing_of(state) != STANDING_CATCHING_UP;
+	return state->stage == STAGE_JOINED || state->stage == STAGE_CATCHING_UP;
 }
 
-/* Tell whether the member was stopped without having forgotten a vote or an entry. */
 static bool
 is_resumable(const RaftState *state)
 {
-	return strcmp(state->shut_out, DETACHED_BY_OPERATOR) == 0 ||
-		strcmp(state->shut_out, DETACHED_AS_CLONE) == 0 ||
-		has_mark(state, DATA_DAMAGED_MARK ": ");
+	return state->stage == STAGE_DETACHED && state->reason.may_resume;
 }
 
 static bool
 is_unjoined(void)
 {
-	return detached.former.damage == NULL &&
-		standing_of(&detached.former.state) == STANDING_UNJOINED;
+	return detached.former.damage == NULL && detached.former.state.stage == STAGE_UNJOINED;
+}
+
+/* Return words that follow "this node is detached: ". */
+static const char *
+describe_stage(const RaftState *state)
+{
+	static const char *const words[] = {
+		[STAGE_UNJOINED] = "it has not joined a cluster",
+		[STAGE_CATCHING_UP] = "it has not caught up with its cluster",
+		[STAGE_REMOVED] = "it was removed from its cluster"
+	};
+
+	Assert(state->stage != STAGE_JOINED);
+	return state->stage == STAGE_DETACHED ? state->reason.message : words[state->stage];
 }
 
 static void publish_detached(void);
@@ -164,14 +173,14 @@ keep_identity(const QueuedRecord *record)
 	{
 		request_refuse(&record->request, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 					   "cannot keep the identity of a member whose Raft log is corrupt",
-					   psprintf("Reason: %s.", detached.reason.message), SHUT_OUT_HINT);
+					   psprintf("Reason: %s.", detached.reason.message), REBUILD_HINT);
 		return;
 	}
-	if (is_shut_out(state) && !is_resumable(state))
+	if (!may_take_part(state) && !is_resumable(state))
 	{
 		request_refuse(&record->request, ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE,
 					   "cannot keep the identity of a fenced member",
-					   psprintf("Reason: %s.", detached.reason.message), SHUT_OUT_HINT);
+					   psprintf("Reason: %s.", detached.reason.message), REBUILD_HINT);
 		return;
 	}
 	if (!request_claim(&record->request))
@@ -179,8 +188,9 @@ keep_identity(const QueuedRecord *record)
 
 	worker_begin("keeping the identity of the member");
 	server_identity_here(&here);
-	log_store_save_start(&here, server_identity_next_start(state->start),
-						 is_resumable(state) ? "" : state->shut_out);
+	log_store_save_start(&here, server_identity_next_start(state->start));
+	if (is_resumable(state))
+		log_store_save_stage(STAGE_JOINED, NULL);
 
 	/* The session has checked the tables.  A new epoch withdraws the report. */
 	if (damage_is_reported(DAMAGE_ANY))
@@ -437,7 +447,7 @@ publish_damage(void)
 
 	if (former->damage != NULL)
 		damage_report(DAMAGE_LOG, former->damage);
-	else if (has_mark(&former->state, DATA_DAMAGED_MARK))
+	else if (is_detached_for(&former->state, HEALTH_DATA_DAMAGED))
 		damage_report(DAMAGE_DATA, stored_evidence(&former->state));
 	pg_atomic_write_u32(&progress->divergence,
 						has_diverged(&former->state) ? DIVERGENCE_FOUND : DIVERGENCE_NONE);
@@ -456,7 +466,8 @@ recovery_run_detached(const Problem *reason, const char *damage)
 
 	look_at_former(damage);
 	if (former->damage != NULL)
-		reason = problem_make(HEALTH_LOG_DAMAGED, psprintf(DAMAGED_MARK ": %s", former->damage));
+		reason = problem_make(HEALTH_LOG_DAMAGED,
+							  psprintf("its Raft log is damaged: %s", former->damage));
 	detached.reason = *reason;
 	publish_damage();
 	pg_atomic_write_u32(&progress->standing, standing_of(&former->state));
@@ -474,8 +485,8 @@ recovery_run_detached(const Problem *reason, const char *damage)
 	ereport(WARNING,
 			(errmsg("this node is detached from its cluster: %s", detached.reason.message),
 			 errdetail("A member with outdated or missing data could cause the loss of acknowledged writes."),
-			 errhint("%s", former->damage != NULL || is_shut_out(&former->state) ?
-					 SHUT_OUT_HINT : VERBS_HINT)));
+			 errhint("%s", former->damage != NULL || !may_take_part(&former->state) ?
+					 REBUILD_HINT : VERBS_HINT)));
 	serve_until_decided();
 }
 
@@ -484,22 +495,46 @@ recovery_run_detached(const Problem *reason, const char *damage)
  * ------------------------------------------------------------------------
  */
 
-static char *
-clip_reason(const char *reason)
+static DetachReason
+make_reason(ProblemCode cause, const char *message)
 {
-	return pnstrdup(reason, pg_mbcliplen(reason, strlen(reason), SHUT_OUT_SIZE - 1));
+	DetachReason reason = {.cause = cause};
+
+	Assert(detach_cause_rank(cause) != 0);
+	detach_text_set(reason.message, message);
+	return reason;
 }
 
-/* Only a full member may resume, so the reason for any other includes its standing. */
-static char *
-describe_damage(Standing standing)
+/* Describe the reported damage.  Tables can be mended, but a log may have lost entries. */
+static DetachReason
+damage_reason(Standing standing)
 {
 	bool		is_joined = standing == STANDING_JOINED;
+	bool		is_log = damage_is_reported(DAMAGE_LOG);
+	const char *evidence = damage_evidence();
+	DetachReason reason = make_reason(is_log ? HEALTH_LOG_DAMAGED : HEALTH_DATA_DAMAGED,
+									  psprintf("its %s is damaged%s: %s",
+											   is_log ? "Raft log" : "data",
+											   is_joined ? "" : ", and it had not caught up",
+											   evidence));
 
-	return clip_reason(psprintf("%s%s: %s",
-								damage_is_reported(DAMAGE_LOG) ? DAMAGED_MARK : DATA_DAMAGED_MARK,
-								is_joined ? "" : EARLIER_REASON_MARK "it had not caught up",
-								damage_evidence()));
+	reason.may_resume = is_joined && !is_log;
+	detach_text_set(reason.evidence, evidence);
+	return reason;
+}
+
+/* Return why a member of that stage does not run. */
+static const Problem *
+stage_problem(const RaftState *state)
+{
+	const DetachReason *reason = &state->reason;
+
+	Assert(state->stage == STAGE_UNJOINED || state->stage == STAGE_DETACHED);
+	if (is_detached_for(state, HEALTH_CLUSTER_REPLACED))
+		return problem_of_object(reason->cause, cluster_id_text(&reason->successor),
+								 reason->message);
+	return problem_make(state->stage == STAGE_DETACHED ? reason->cause : HEALTH_FENCED,
+						describe_stage(state));
 }
 
 const Problem *
@@ -508,89 +543,93 @@ recovery_begin_start(RaftState *state)
 	const Problem *problem;
 
 	/* The last worker may have failed before it could store the report. */
-	if (!is_shut_out(state) && damage_is_reported(DAMAGE_ANY))
+	if (may_take_part(state) && damage_is_reported(DAMAGE_ANY))
 	{
-		strlcpy(state->shut_out, describe_damage(standing_of(state)), sizeof(state->shut_out));
-		log_store_save_start(&state->home, state->start, state->shut_out);
+		state->reason = damage_reason(standing_of(state));
+		state->stage = STAGE_DETACHED;
+		log_store_save_stage(state->stage, &state->reason);
 	}
-	if (is_shut_out(state) && !recovery_was_removed(state))
-		return detach_reason_decode(state->shut_out);
+	if (state->stage == STAGE_UNJOINED || state->stage == STAGE_DETACHED)
+		return stage_problem(state);
 	problem = server_identity_difference(&state->home);
 	if (problem != NULL)
 		return problem;
 	state->start = server_identity_next_start(state->start);
-	log_store_save_start(&state->home, state->start, state->shut_out);
+	log_store_save_start(&state->home, state->start);
 	incarnation_load();
 	return NULL;
 }
 
 /* Note durably why this member must not take part when it starts again. */
 static void
-save_reason(const char *activity, const char *reason)
+save_reason(const char *activity, const DetachReason *reason)
 {
-	RaftState  *state = palloc(sizeof(RaftState));
-
 	worker_begin(activity);
-	log_store_read_state(state);
-	log_store_save_start(&state->home, state->start, reason);
+	log_store_save_stage(STAGE_DETACHED, reason);
 	worker_commit();
-	pfree(state);
 }
 
 void
-recovery_shut_out(uint64 by)
+recovery_stop_fenced(uint64 by)
 {
-	char		reason[SHUT_OUT_SIZE];
 	const char *error = transport_status(this_node.transport, by)->last_error;
-	int			length = snprintf(reason, sizeof(reason), "member \"%s\" refuses it (%s)",
-								  configuration_name(by), error);
+	DetachReason reason = make_reason(HEALTH_FENCED,
+									  psprintf("member \"%s\" refuses it (%s)",
+											   configuration_name(by), error));
 
-	if (length >= sizeof(reason))
-		reason[pg_mbcliplen(reason, length, sizeof(reason) - 1)] = '\0';
-
-	save_reason("noting that this member is shut out", reason);
-	ereport(LOG, (errmsg("this node was fenced by its cluster: %s", reason)));
+	if (cluster_id_find(error, REPLACED_MARK, &reason.successor))
+		reason.cause = HEALTH_CLUSTER_REPLACED;
+	save_reason("noting that this member is fenced", &reason);
+	ereport(LOG, (errmsg("this node was fenced by its cluster: %s", reason.message)));
 	proc_exit(1);
 }
 
 void
 recovery_stop_forked(uint64 leader)
 {
-	save_reason("noting that the log has forked",
-				psprintf(FORKED_MARK " from that of the leader \"%s\"",
-						 configuration_name(leader)));
+	DetachReason reason =
+		make_reason(HEALTH_LOG_FORKED,
+					psprintf("its Raft log has forked from that of the leader \"%s\"",
+							 configuration_name(leader)));
+
+	save_reason("noting that the log has forked", &reason);
 	proc_exit(1);
 }
 
 void
 recovery_note_removal(void)
 {
-	save_reason("noting that this member was removed", REMOVED_MARK);
+	worker_begin("noting that this member was removed");
+	log_store_save_stage(STAGE_REMOVED, NULL);
+	worker_commit();
 }
 
-bool
-recovery_was_removed(const RaftState *state)
+static DetachReason
+divergence_reason(uint64 index)
 {
-	return strcmp(state->shut_out, REMOVED_MARK) == 0;
+	DetachReason reason =
+		make_reason(HEALTH_STATE_DIVERGED,
+					psprintf("its state differs from that of a majority of the members since index "
+							 UINT64_FORMAT " or before, and it had started at index " UINT64_FORMAT,
+							 index, this_node.origin.log_end));
+
+	reason.has_start_index = true;
+	reason.start_index = this_node.origin.log_end;
+	return reason;
 }
 
 void
 recovery_note_divergence(uint64 index)
 {
-	char		reason[SHUT_OUT_SIZE];
+	DetachReason reason = index != 0 ? divergence_reason(index) :
+		damage_reason(standing_published());
 
-	if (index != 0)
-		snprintf(reason, sizeof(reason),
-				 DIVERGED_MARK " from that of a majority of the members since index " UINT64_FORMAT " or before"
-				 START_INDEX_MARK UINT64_FORMAT, index, this_node.origin.log_end);
-	else
-		strlcpy(reason, describe_damage(standing_published()), sizeof(reason));
-	save_reason("noting that the state of this member differs", reason);
+	save_reason("noting that the state of this member differs", &reason);
 	if (index != 0 || damage_is_reported(DAMAGE_DATA))
 		pg_atomic_write_u32(&progress->divergence, DIVERGENCE_FOUND);
 	ereport(WARNING,
 			(errcode(ERRCODE_DATA_CORRUPTED),
-			 errmsg("this node stops serving: %s", reason),
+			 errmsg("this node stops serving: %s", reason.message),
 			 index == 0 ? 0 :
 			 errdetail("A majority of the voters agree on a different state digest at that index."),
 			 errhint("store.problems shows whether it is repaired automatically.")));
@@ -690,12 +729,36 @@ may_abandon(const QueuedRecord *record, const RecoverRequest *request,
 	return false;
 }
 
+/* Combine the reason of a request with what is stored already. */
+static DetachReason
+requested_reason(const RecoverRequest *request, const RaftState *state)
+{
+	DetachReason reason = make_reason(request->cause, request->message);
+
+	reason.successor = request->successor;
+	if (state->stage == STAGE_JOINED)
+	{
+		reason.may_resume = reason.cause == HEALTH_DETACHED_BY_OPERATOR ||
+			reason.cause == HEALTH_CLONE;
+		return reason;
+	}
+	if (state->stage == STAGE_DETACHED &&
+		detach_cause_rank(state->reason.cause) > detach_cause_rank(reason.cause))
+		reason = state->reason;
+
+	/* DETACHED replaces the stage, so a member of any other could not return to it. */
+	reason.may_resume = false;
+	detach_text_set(reason.message,
+					psprintf("%s, and %s", request->message, describe_stage(state)));
+	return reason;
+}
+
 /* Serve RECOVER_DETACH and RECOVER_YIELD. */
 static void
 detach(const QueuedRecord *record, const RecoverRequest *request)
 {
 	RaftState  *state = palloc(sizeof(RaftState));
-	const char *reason = request->reason;
+	DetachReason reason;
 
 	worker_begin("reading the state of this member");
 	log_store_read_state(state);
@@ -704,14 +767,12 @@ detach(const QueuedRecord *record, const RecoverRequest *request)
 		return;
 	if (request->verb == RECOVER_YIELD && membership_change_is_idle_and_empty())
 	{
-		ereport(LOG, (errmsg("this empty node leaves its cluster: %s", reason)));
+		ereport(LOG, (errmsg("this empty node leaves its cluster: %s", request->message)));
 		standing_reset(configuration_current(), &record->request);
 	}
 
-	/* The reason replaces the standing, so only a full member may resume. */
-	if (state->shut_out[0] != '\0')
-		reason = psprintf("%s" EARLIER_REASON_MARK "%s", reason, state->shut_out);
-	save_reason("detaching this member", clip_reason(reason));
+	reason = requested_reason(request, state);
+	save_reason("detaching this member", &reason);
 	status_set_stopped();
 	request_answer(&record->request, &(Answer) {.kind = ANSWER_INDEX});
 	proc_exit(1);

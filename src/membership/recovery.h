@@ -32,12 +32,6 @@
 #include "transport/transport.h"
 
 /*
- * In the stored reason of a diverged member, this precedes the end of its log when it started.
- * Later entries came from the others, so a fork is at or before that index.
- */
-#define START_INDEX_MARK	", and it had started at index "
-
-/*
  * Take the next number for this start, if the stored state is this server's and
  * the others have not shut it out.  In a transaction, of the raft worker.
  * Returns NULL, or why not (palloc'd).
@@ -55,7 +49,7 @@ pg_noreturn extern void recovery_run_detached(const Problem *reason, const char 
  * Leave the cluster, because the member refuses this start for good: note it durably,
  * and start the worker anew, as a detached node.
  */
-pg_noreturn extern void recovery_shut_out(uint64 by);
+pg_noreturn extern void recovery_stop_fenced(uint64 by);
 
 /* Do the same, because that leader contradicts an entry that is committed here. */
 pg_noreturn extern void recovery_stop_forked(uint64 leader);
@@ -65,7 +59,6 @@ pg_noreturn extern void recovery_stop_forked(uint64 leader);
  * next start to tell.
  */
 extern void recovery_note_removal(void);
-extern bool recovery_was_removed(const RaftState *state);
 
 /*
  * Note durably that this node must not serve: its state differs from that of a

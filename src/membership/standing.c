@@ -25,25 +25,12 @@
 #include "state/table/table_shape.h"
 #include "state/table/table_writer.h"
 
-/* Stored values: do not reword. */
-#define UNJOINED_MARK		"it has not joined a cluster"
-#define CATCHING_UP_MARK	"it has not caught up with its cluster"
-
 Standing
 standing_of(const RaftState *state)
 {
-	if (strcmp(state->shut_out, UNJOINED_MARK) == 0)
+	if (state->stage == STAGE_UNJOINED)
 		return STANDING_UNJOINED;
-	return strcmp(state->shut_out, CATCHING_UP_MARK) == 0 ? STANDING_CATCHING_UP : STANDING_JOINED;
-}
-
-void
-standing_assign(RaftState *state, Standing standing)
-{
-	strlcpy(state->shut_out,
-			standing == STANDING_UNJOINED ? UNJOINED_MARK :
-			standing == STANDING_CATCHING_UP ? CATCHING_UP_MARK : "",
-			sizeof(state->shut_out));
+	return state->stage == STAGE_CATCHING_UP ? STANDING_CATCHING_UP : STANDING_JOINED;
 }
 
 Standing
@@ -103,11 +90,8 @@ standing_tend(const struct raft_update *update, uint64 leader_commit)
 	worker_begin("recording that this member has caught up");
 	state = palloc(sizeof(RaftState));
 	log_store_read_state(state);
-	if (standing_of(state) == STANDING_CATCHING_UP)
-	{
-		standing_assign(state, STANDING_JOINED);
-		log_store_write_state(state);
-	}
+	if (state->stage == STAGE_CATCHING_UP)
+		log_store_save_stage(STAGE_JOINED, NULL);
 
 	/* Before the commit releases the extension, so that this cannot leak into a new epoch. */
 	pg_atomic_write_u32(&progress->standing, STANDING_JOINED);
@@ -144,7 +128,7 @@ standing_reset(const Membership *former, const RequestId *request)
 	founding_describe_cluster(state);
 	if (former->n_members > 0)
 		state->base_membership = *former;
-	standing_assign(state, STANDING_UNJOINED);
+	state->stage = STAGE_UNJOINED;
 	log_store_reset(state);
 	epoch_begin_at_commit();
 	worker_commit();

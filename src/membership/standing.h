@@ -12,8 +12,8 @@
  *
  * JOINED: the node has become a voter and has applied what was committed then.
  *
- * The first two are recorded in store.raft_state.shut_out, so they change
- * atomically with the identity and work with the tables of release 0.1.
+ * The standing follows from the stage in store.raft_state (state/log/member_stage.h), so it
+ * changes atomically with the identity.  A removed or detached member counts as JOINED.
  *
  * Copyright (c) 2026, store contributors
  *
@@ -29,7 +29,6 @@
 #include "state/log/log_store.h"
 
 extern Standing standing_of(const RaftState *state);
-extern void standing_assign(RaftState *state, Standing standing);
 
 /* Return the standing of this node, UNKNOWN while the raft worker starts. */
 static inline Standing

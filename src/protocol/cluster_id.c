@@ -105,3 +105,21 @@ cluster_id_parse(const char *text)
 {
 	return *DatumGetUUIDP(DirectFunctionCall1(uuid_in, CStringGetDatum(text)));
 }
+
+bool
+cluster_id_find(const char *text, const char *mark, pg_uuid_t *id)
+{
+	static const char form[] = "xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx";
+	const char *found = strstr(text, mark);
+
+	if (found == NULL)
+		return false;
+	found += strlen(mark);
+	for (int i = 0; form[i] != '\0'; i++)
+	{
+		if (form[i] == '-' ? found[i] != '-' : !isxdigit((unsigned char) found[i]))
+			return false;
+	}
+	*id = cluster_id_parse(pnstrdup(found, strlen(form)));
+	return true;
+}

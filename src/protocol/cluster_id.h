@@ -51,4 +51,7 @@ extern bool cluster_id_succeeds(const pg_uuid_t *later, const pg_uuid_t *earlier
 extern char *cluster_id_text(const pg_uuid_t *id);
 extern pg_uuid_t cluster_id_parse(const char *text);
 
+/* Find the ID that follows a mark in a text.  False if there is none, or only a part of one. */
+extern bool cluster_id_find(const char *text, const char *mark, pg_uuid_t *id);
+
 #endif							/* STORE_CLUSTER_ID_H */

@@ -319,7 +319,7 @@ notice_connections(void)
 	uint64		peer = transport_shut_out_by(this_node.transport);
 
 	if (peer != 0 && membership_find(configuration_current(), peer) != NULL)
-		recovery_shut_out(peer);
+		recovery_stop_fenced(peer);
 	while ((peer = transport_next_down(this_node.transport)) != 0)
 	{
 		send_queue_clear(peer);
@@ -825,7 +825,7 @@ read_tables(void *arg)
 
 	log_store_open(&opening->log);
 	opening->applied_index = state_machine_open().index;
-	worker.removed = recovery_was_removed(&opening->log.state);
+	worker.removed = opening->log.state.stage == STAGE_REMOVED;
 	ready_restore(&worker.node, &opening->log, opening->applied_index, &worker.options);
 	opening->problem = recovery_begin_start(&opening->log.state);
 	reserved_connections_read_roles();

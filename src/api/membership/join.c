@@ -62,10 +62,10 @@ store_found(PG_FUNCTION_ARGS)
 
 	founding_describe_cluster(&state);
 	if (store_initial_cluster[0] != '\0')
-		standing_assign(&state, STANDING_UNJOINED);
+		state.stage = STAGE_UNJOINED;
 	else if (marker_is_set(MARKER_MEMBER))
 	{
-		standing_assign(&state, STANDING_UNJOINED);
+		state.stage = STAGE_UNJOINED;
 		ereport(WARNING,
 				(errmsg("this node will not serve requests until it has joined a cluster"),
 				 errdetail("The data directory has belonged to a cluster with other members."),

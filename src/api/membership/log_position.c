@@ -12,7 +12,6 @@
 #include "api/api.h"
 #include "catalog/pg_extension.h"
 #include "catalog/pg_type.h"
-#include "membership/recovery.h"
 #include "commands/extension.h"
 #include "base/compat.h"
 #include "base/subtransaction.h"
@@ -20,6 +19,7 @@
 #include "executor/spi.h"
 #include "ipc/node_status.h"
 #include "protocol/command.h"
+#include "state/log/log_store.h"
 #include "storage/lmgr.h"
 #include "utils/guc.h"
 
@@ -30,10 +30,9 @@
 	"   TABLE store.raft_log_2 UNION ALL TABLE store.raft_log_3) AS segments)," \
 	" applied AS (SELECT coalesce(greatest((SELECT max(index) FROM store.raft_applied_0)," \
 	"  (SELECT max(index) FROM store.raft_applied_1)), 0) AS index)," \
-	" own AS (SELECT least((TABLE applied), $3," \
-	"  substring(shut_out FROM '" START_INDEX_MARK "([0-9]+)')::bigint) FROM store.raft_state)," \
 	" ends AS (SELECT (SELECT max(index) FROM log) AS last, (SELECT index FROM log" \
-	"  WHERE kind = $2 AND index <= (TABLE own) ORDER BY index DESC LIMIT 1) AS write)" \
+	"  WHERE kind = $2 AND index <= least((TABLE applied), $3)" \
+	"  ORDER BY index DESC LIMIT 1) AS write)" \
 	" SELECT coalesce((SELECT term FROM log WHERE index = last), base_term)," \
 	" coalesce(last, base_index), (TABLE applied), coalesce(write, base_index)," \
 	" (SELECT digest FROM log WHERE index = write), (SELECT digest FROM log WHERE index = $1)" \
@@ -68,8 +67,13 @@ last_own_index(void)
 	const NodeStatus *node = &reading->node;
 	bool		undecided = problem_list_include(reading->problems[PROBLEM_DIVERGENCE],
 												 HEALTH_DIVERGENCE_UNDECIDED);
+	uint64		index = undecided && node->leader != 0 ? node->start_index : PG_INT64_MAX;
+	RaftState  *state = palloc(sizeof(RaftState));
 
-	return undecided && node->leader != 0 ? (int64) node->start_index : PG_INT64_MAX;
+	log_store_read_state(state);
+	if (state->stage == STAGE_DETACHED && state->reason.has_start_index)
+		index = Min(index, state->reason.start_index);
+	return (int64) index;
 }
 
 /* The caller's rollback restores the role and the settings, and releases the locks. */
@@ -80,7 +84,7 @@ query_position(void *argument)
 	LogPosition *position = query->position;
 	Oid			types[] = {INT8OID, INT4OID, INT8OID};
 	Datum		values[] = {Int64GetDatum((int64) query->asked_index),
-		Int32GetDatum(ENTRY_COMMAND), Int64GetDatum(last_own_index())};
+		Int32GetDatum(ENTRY_COMMAND), 0};
 	int			level = api_open_queries();
 	OwnerScope	scope;
 
@@ -91,6 +95,7 @@ query_position(void *argument)
 	/* Lock in the order of DROP EXTENSION and store.rejoin(), to avoid a deadlock. */
 	LockDatabaseObject(ExtensionRelationId, get_extension_oid("store", false), 0, AccessShareLock);
 	owner_enter(&scope);
+	values[2] = Int64GetDatum(last_own_index());
 	if (SPI_execute_with_args(POSITION_QUERY, lengthof(types), types, values, NULL, false, 0) !=
 		SPI_OK_SELECT || SPI_processed != 1)
 		elog(ERROR, "could not read the position of the Raft log");

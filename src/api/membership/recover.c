@@ -22,7 +22,6 @@
 #include "ipc/raft_queue.h"
 #include "ipc/request.h"
 #include "ipc/node_status.h"
-#include "consensus/detach_reason.h"
 #include "state/snapshot/backup_file.h"
 #include "state/integrity/integrity.h"
 #include "state/access/row_policy.h"
@@ -43,7 +42,8 @@ store_detach(PG_FUNCTION_ARGS)
 	policy_check_superuser("store.detach()");
 	api_check_argument(fcinfo, 0, "cluster_id");
 	api_check_write("store.detach()");
-	recover_stop(RECOVER_DETACH, PG_GETARG_UUID_P(0), DETACHED_BY_OPERATOR);
+	recover_stop(RECOVER_DETACH, PG_GETARG_UUID_P(0), HEALTH_DETACHED_BY_OPERATOR, NULL,
+				 "an administrator has detached it");
 	(void) cluster_await_running();
 	PG_RETURN_VOID();
 }

@@ -112,8 +112,8 @@ accept_claim(const NodeStatus *node, const pg_uuid_t *cluster_id, const char *na
 
 	/* The lock is busy while this node joins a cluster. */
 	if (is_on_probation(node) && bootstrap_lock(false))
-		recover_stop(RECOVER_YIELD, &node->cluster_id,
-					 psprintf(SECOND_CLUSTER_MARK " at the address of member \"%s\" of cluster %s",
+		recover_stop(RECOVER_YIELD, &node->cluster_id, HEALTH_FOUNDED_SECOND_CLUSTER, NULL,
+					 psprintf("it founded a second cluster at the address of member \"%s\" of cluster %s",
 							  name, cluster_id_text(cluster_id)));
 }
 
@@ -210,15 +210,9 @@ may_claim(const NodeStatus *node, const Member *member)
 static void
 read_refusal(Meeting *meeting, const ErrorData *error)
 {
-	char	   *cluster_id = NULL;
-
 	meeting->is_too_old = error->sqlerrcode == ERRCODE_UNDEFINED_FUNCTION;
 	if (error->sqlerrcode == ERRCODE_SQLCLIENT_UNABLE_TO_ESTABLISH_SQLCONNECTION && error->detail)
-		cluster_id = detach_reason_cluster(error->detail, RECOVERED_MARK);
-	if (cluster_id == NULL)
-		return;
-	meeting->cluster_id = cluster_id_parse(cluster_id);
-	meeting->takes_part = true;
+		meeting->takes_part = cluster_id_find(error->detail, RECOVERED_MARK, &meeting->cluster_id);
 }
 
 static Meeting
@@ -270,7 +264,8 @@ stop_for_twin(const NodeStatus *node, const char *address)
 
 	if (!bootstrap_is_twin(node, probe) || !probe->is_ready)
 		return false;
-	recover_stop(RECOVER_DETACH, &node->cluster_id, DETACHED_AS_CLONE);
+	recover_stop(RECOVER_DETACH, &node->cluster_id, HEALTH_CLONE, NULL,
+				 "it is a clone: its original runs at the address of the member");
 	return true;
 }
 
@@ -290,7 +285,7 @@ check_address(const NodeStatus *node, const char *recorded)
 static void
 retire(const NodeStatus *node, const Meeting *other)
 {
-	recover_stop(RECOVER_DETACH, &node->cluster_id,
+	recover_stop(RECOVER_DETACH, &node->cluster_id, HEALTH_CLUSTER_REPLACED, &other->cluster_id,
 				 psprintf(REPLACED_MARK "%s on \"%s\"",
 						  cluster_id_text(&other->cluster_id), other->member->name));
 }

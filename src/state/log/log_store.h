@@ -22,6 +22,7 @@
 
 #include "base/store.h"
 #include "protocol/peer_message.h"
+#include "state/log/member_stage.h"
 #include "utils/uuid.h"
 
 #define RAFT_LOG_SEGMENTS 4
@@ -35,9 +36,6 @@ typedef struct ServerIdentity
 	char		place[64];		/* of the data folder on its disk */
 } ServerIdentity;
 
-/* Room for a reason why a member is shut out. */
-#define SHUT_OUT_SIZE 256
-
 /* store.raft_state, the durable state of a member. */
 typedef struct RaftState
 {
@@ -49,11 +47,10 @@ typedef struct RaftState
 	uint64		base_term;
 	Membership	base_membership;
 
-	/* Changed by log_store_save_start() alone. */
 	ServerIdentity home;
 	uint64		start;			/* number of the newest start; see incarnation.h */
-	char		shut_out[SHUT_OUT_SIZE];	/* why the other members refuse this
-											 * one; empty: they do not */
+	MemberStage stage;
+	DetachReason reason;		/* valid in STAGE_DETACHED */
 } RaftState;
 
 /*
@@ -78,9 +75,11 @@ typedef struct RaftLogContents
  */
 extern void log_store_open(RaftLogContents *contents);
 
-/* Replace home, number of the newest start, and why we are shut out. */
-extern void log_store_save_start(const ServerIdentity *home, uint64 start,
-								 const char *shut_out);
+/* Replace home and the number of the newest start. */
+extern void log_store_save_start(const ServerIdentity *home, uint64 start);
+
+/* Replace the stage.  STAGE_DETACHED has a reason, and the others have NULL. */
+extern void log_store_save_stage(MemberStage stage, const DetachReason *reason);
 
 /* Replace term and vote. */
 extern void log_store_save_vote(uint64 term, uint64 vote);

@@ -39,12 +39,20 @@ typedef struct TableShape
 	Release		since;			/* the release that added it; omitted for 0.1 */
 } TableShape;
 
+#define STATE_BEFORE_STAGE \
+	{"only_row", BOOLOID}, {"cluster_id", UUIDOID}, {"node_id", INT8OID}, {"term", INT8OID}, \
+	{"vote", INT8OID}, {"base_index", INT8OID}, {"base_term", INT8OID}, \
+	{"base_membership", BYTEAOID}, {"system_identifier", INT8OID}, {"timeline", INT8OID}, \
+	{"database", OIDOID}, {"place", TEXTOID}, {"start", INT8OID}
+
 static const Column state[] = {
-	{"only_row", BOOLOID}, {"cluster_id", UUIDOID}, {"node_id", INT8OID}, {"term", INT8OID},
-	{"vote", INT8OID}, {"base_index", INT8OID}, {"base_term", INT8OID},
-	{"base_membership", BYTEAOID}, {"system_identifier", INT8OID}, {"timeline", INT8OID},
-	{"database", OIDOID}, {"place", TEXTOID}, {"start", INT8OID}, {"shut_out", TEXTOID}
+	STATE_BEFORE_STAGE, {"detach_message", TEXTOID},
+	{"stage", TEXTOID}, {"detach_cause", TEXTOID}, {"may_resume", BOOLOID}, {"successor", UUIDOID},
+	{"start_index", INT8OID}, {"evidence", TEXTOID}
 };
+
+/* See state/log/stage_sentence.c. */
+static const Column state_0_4[] = {STATE_BEFORE_STAGE, {"shut_out", TEXTOID}};
 
 static const Column starts[] = {
 	{"node_id", INT8OID}, {"start", INT8OID}, {"lost_data", BOOLOID}, {"applied", INT8OID}
@@ -167,6 +175,34 @@ find_shape(const char *name)
 	return NULL;
 }
 
+/*
+ * The table itself tells which store.raft_state it is: the update script already counts as the
+ * new release before it has added the columns.
+ */
+static const TableShape *
+shape_of(Relation table)
+{
+	static const TableShape shape_0_4 = {
+		"raft_state", 0, PART_LOG, RELKIND_RELATION, false, COLUMNS(state_0_4)
+	};
+	const TableShape *shape = find_shape(RelationGetRelationName(table));
+	TupleDesc	desc = RelationGetDescr(table);
+	int			last = lengthof(state_0_4) - 1;
+
+	if (shape != NULL && shape->columns == state && desc->natts > last &&
+		strcmp(NameStr(TupleDescAttr(desc, last)->attname), state_0_4[last].name) == 0)
+		return &shape_0_4;
+	return shape;
+}
+
+int
+shape_width(Relation table)
+{
+	const TableShape *shape = shape_of(table);
+
+	return shape ? shape->n_columns : 0;
+}
+
 int
 shape_n_columns(const char *table)
 {
@@ -245,7 +281,7 @@ const char *
 shape_difference(Relation table)
 {
 	const char *name = RelationGetRelationName(table);
-	const TableShape *shape = find_shape(name);
+	const TableShape *shape = shape_of(table);
 	TupleDesc	desc = RelationGetDescr(table);
 
 	/* Those of TOAST are PostgreSQL's own. */

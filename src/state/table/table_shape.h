@@ -39,6 +39,9 @@ extern bool shape_is_installed(Relation table);
 /* Return how many columns store.NAME has; 0: the store has no such table. */
 extern int	shape_n_columns(const char *table);
 
+/* Return the same for an open table, which may still have the columns of release 0.4. */
+extern int	shape_width(Relation table);
+
 /* Tell whether this is one of the indexes that came with the table. */
 extern bool shape_has_index(const char *table, const char *index);
 

@@ -203,7 +203,7 @@ table_writer_open(Oid table, LOCKMODE lockmode)
 	writer = palloc(sizeof(TableWriter));
 	memset(writer, 0, offsetof(TableWriter, slots));
 	writer->rel = rel;
-	writer->n_columns = shape_n_columns(RelationGetRelationName(rel));
+	writer->n_columns = shape_width(rel);
 	writer->estate = estate;
 	writer->info = makeNode(ResultRelInfo);
 	InitResultRelInfo(writer->info, rel, 0, NULL, 0);

@@ -103,7 +103,8 @@ $cluster->is_verified('three members are verified');
 fill($two, 30, 'two');
 $cluster->wait_all_writable;
 change_last_write($two);
-sql($two, qq{$INSIST UPDATE store.raft_state SET shut_out = 'member "x" refuses it (lost data)'});
+sql($two, qq{$INSIST UPDATE store.raft_state SET stage = 'detached', detach_cause = 'fenced',
+	detach_message = 'member "x" refuses it (lost data)'});
 $two->restart;
 keeps_data($two, 'repair_refused', qr/writes \s that \s the \s cluster \s lacks/x, 'fenced');
 change_last_write($two);
@@ -159,7 +160,7 @@ like((StoreCluster::sqlstate($leader, sprintf $APPROVE, $one->name))[1],
 set($one, 'store.auto_repair', 'off');
 my $index = file_of($one, 'store.events_0_by_time');
 $_->stop for $two, $three;
-sql($one, "$INSIST UPDATE store.raft_state SET shut_out = 'it has not caught up with its cluster'");
+sql($one, "$INSIST UPDATE store.raft_state SET stage = 'catching_up'");
 while_stopped($one, sub { flip_bit($index, 1) });
 await_detached($one);
 sql($one, 'REINDEX INDEX store.events_0_by_time');

@@ -101,26 +101,13 @@ is(sql($copy, 'SELECT part FROM store.check_integrity()'),
 	'state', 'a detached member notices a missing row');
 sql($copy, "$UNGUARDED; INSERT INTO store.resources TABLE kept");
 
-# These sentences are a stored format, here as releases 0.3 and 0.4 write them.
-my $ID = '01234567-89ab-81ef-8123-456789abcdef';
-for (
-	[ 'fenced {} {}', 'member "its state differs" refuses it (it has lost data)' ],
-	[ 'log_forked {} {}', 'its Raft log has forked from that of the leader "a"' ],
-	[ 'log_damaged {} {}', 'its Raft log is damaged' ],
-	[ 'data_damaged {} {}', 'its data is damaged: invalid page' ],
-	[ 'state_diverged {} {}', 'its state differs from what it has applied' ],
-	[ 'clone {} {}', 'it is a clone: its original runs at the address of the member' ],
-	[ 'state_diverged {} {}', 'an administrator has detached it, and its state differs from' ],
-	[ 'founded_second_cluster {} {}', 'it founded a second cluster at the address of member "a"' ],
-	[   "cluster_replaced {} {$ID}",
-		qq{member "a" refuses it (its cluster was replaced by the recovered cluster $ID)} ])
-{
-	my ($problem, $reason) = @$_;
-
-	sql($copy, "$UNGUARDED; UPDATE store.raft_state SET shut_out = '$reason'");
-	$copy->restart;
-	becomes($copy, 'detached CRITICAL', $problem);
-}
+sql($copy, "$UNGUARDED; UPDATE store.raft_state SET stage = 'detached', detach_cause = 'clone',
+	detach_message = 'its state differs'");
+$copy->restart;
+becomes($copy, 'detached CRITICAL', 'clone {} {}');
+sql($copy, "$UNGUARDED; UPDATE store.raft_state SET stage = 'unheard of'");
+$copy->restart;
+becomes($copy, 'detached CRITICAL', 'log_damaged {} {}');
 configure($copy, 'max_worker_processes', 2);    # for PostgreSQL's launcher and ours
 $copy->restart;
 becomes($copy, 'starting CRITICAL', 'raft_not_running {} {}', 'no_worker_slot {} {}');
@@ -145,8 +132,7 @@ configure($one, 'fsync', 'off');
 becomes($one, 'active CRITICAL', 'unsafe_setting {} {fsync}', 'no_leader {} {}');
 
 # A member that restarts before it has caught up needs a leader to finish.
-sql($two, "$UNGUARDED; UPDATE store.raft_state
-	SET shut_out = 'it has not caught up with its cluster'");
+sql($two, "$UNGUARDED; UPDATE store.raft_state SET stage = 'catching_up'");
 $one->stop;
 $two->restart;
 becomes($two, 'joining CRITICAL', 'catching_up {} {}');

@@ -86,7 +86,8 @@ refuses($both, [ @$add, '-y' ], 1, qr/data of a former member/, 'a former member
 sql($spare, <<'SQL');
 SET allow_system_table_mods = on;
 SET session_replication_role = replica;
-UPDATE store.raft_state SET shut_out = 'its Raft log has forked from that of the leader "node1"';
+UPDATE store.raft_state SET stage = 'detached', detach_cause = 'log_forked',
+	detach_message = 'its Raft log has forked from that of the leader "node1"';
 SQL
 $spare->restart;
 $spare->poll_query_until('postgres', q{SELECT problem ~ 'forked' FROM store.status});
