@@ -13,26 +13,23 @@
 
 #include "membership/bloat.h"
 #include "membership/damage_log.h"
-#include "base/hook_bypass.h"
 #include "ipc/answer_data.h"
 #include "ipc/applied_digests.h"
 #include "ipc/check_status.h"
-#include "ipc/damage.h"
 #include "ipc/end_session.h"
 #include "ipc/endpoint_status.h"
 #include "fmgr.h"
-#include "host/hooks.h"
+#include "hooks.h"
+#include "host/host.h"
 #include "state/table/checked_scan.h"
-#include "state/access/grant_policy.h"
 #include "transport/socket_passing.h"
 #include "ipc/lease_clock.h"
 #include "ipc/lease_sightings.h"
 #include "ipc/raft_queue.h"
-#include "api/hooks.h"
+#include "api/view/pending_writes.h"
 #include "ipc/listeners.h"
 #include "ipc/local_commits.h"
 #include "ipc/logins.h"
-#include "ipc/member_sessions.h"
 #include "miscadmin.h"
 #include "state/resources/tid_cache.h"
 #include "ipc/range_counts.h"
@@ -48,7 +45,6 @@
 #include "base/stats.h"
 #include "ipc/node_status.h"
 #include "state/access/row_policy.h"
-#include "state/access/row_security_gaps.h"
 #include "storage/ipc.h"
 #include "storage/lwlock.h"
 #include "storage/shmem.h"
@@ -129,31 +125,10 @@ _PG_init(void)
 	pending_writes_init();
 	settings_define();
 	pass_by_init();
-	hook_bypass_begin();
-	extension_hooks_init();
-	guard_init();
-	grant_policy_init();
 	states_policy_init();
-	row_security_gaps_init();
-	listen_hook_init();
-	history_hook_init();
-	release_guard_init();
-	dump_upgrade_guard_init();
 	socket_passing_init();
-	reserved_connections_init();
-	member_sessions_init();
-	login_guard_init();
-	end_session_init();
-	repeated_call_init();
-	filtered_write_init();
-	write_calls_init();
-	write_order_init();
-	view_plan_init();
-	view_statement_init();
-	listen_filter_init();
-	damage_init();
 	checked_scan_init();
-	hook_bypass_end();
+	hooks_install();
 	launcher_register();
 
 	prev_shmem_request_hook = shmem_request_hook;

@@ -35,6 +35,8 @@ static uint64 invalidations = 0;	/* 0: the callbacks are not registered yet */
 static Release cached_release;
 static Oid	cached_schema;
 
+ReleaseSchema release_schema_cache;
+
 char *
 release_installed_name(void)
 {
@@ -147,6 +149,7 @@ static void
 count_invalidation(Datum arg, int cache, uint32 hash)
 {
 	invalidations++;
+	release_schema_cache.is_known = false;
 }
 
 static void
@@ -176,6 +179,19 @@ release_installed(void)
 {
 	refresh_cache();
 	return cached_release;
+}
+
+Oid
+release_find_schema(void)
+{
+	uint64		before = invalidations;
+
+	refresh_cache();
+	release_schema_cache = (ReleaseSchema) {
+		.is_known = before == invalidations && !creating_extension,
+		.oid = cached_release != RELEASE_NONE ? cached_schema : InvalidOid
+	};
+	return release_schema_cache.oid;
 }
 
 bool

@@ -38,6 +38,22 @@ extern Release release_installed(void);
  */
 extern bool release_owns_schema(Oid schema);
 
+typedef struct ReleaseSchema
+{
+	bool		is_known;
+	Oid			oid;
+} ReleaseSchema;
+
+extern ReleaseSchema release_schema_cache;
+extern Oid	release_find_schema(void);
+
+/* Return that schema, or InvalidOid.  This is inline because every query of the server asks. */
+static inline Oid
+release_schema(void)
+{
+	return likely(release_schema_cache.is_known) ? release_schema_cache.oid : release_find_schema();
+}
+
 /* Tell whether this is the extension's table or view of that name. */
 extern bool release_owns_relation(Oid relation, const char *name);
 

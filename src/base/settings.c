@@ -20,14 +20,8 @@
 #include "utils/guc.h"
 #include "utils/varlena.h"
 
-/* Nothing here needs Kerberos' headers. */
-#undef ENABLE_GSS
-#include "libpq/auth.h"
-
 /* The inbox must hold the largest request that any member may be set to accept. */
 #define MIN_INBOX_KB	32768
-
-static ClientAuthentication_hook_type prev_ClientAuthentication_hook = NULL;
 
 char	   *store_database = NULL;
 char	   *store_node_name = NULL;
@@ -273,19 +267,17 @@ static const struct
  * Refuse misspelled settings only in the store's database: an application in another one may have
  * its own, such as store.id.  The launcher warns of those in the files, so sessions do not.
  */
-static void
-reserve_prefix(Port *port, int status)
+void
+settings_reserve_prefix(const char *database)
 {
 	int			level = log_min_messages;
 
-	if (strcmp(port->database_name, store_database) == 0)
+	if (strcmp(database, store_database) == 0)
 	{
 		log_min_messages = Max(level, ERROR);
 		MarkGUCPrefixReserved("store");
 		log_min_messages = level;
 	}
-	if (prev_ClientAuthentication_hook)
-		prev_ClientAuthentication_hook(port, status);
 }
 
 void
@@ -373,8 +365,6 @@ settings_define(void)
 								numbers[i].value, numbers[i].initial, numbers[i].min,
 								numbers[i].max, numbers[i].context, numbers[i].flags,
 								numbers[i].check, NULL, NULL);
-	prev_ClientAuthentication_hook = ClientAuthentication_hook;
-	ClientAuthentication_hook = reserve_prefix;
 }
 
 /*

@@ -131,6 +131,9 @@ extern char *store_etcd_anonymous_role;
 
 extern void settings_define(void);
 
+/* Have a new session refuse unknown settings "store.*", if it is for the store's database. */
+extern void settings_reserve_prefix(const char *database);
+
 /*
  * Return this node's name and the conninfo under which the others reach it, from the
  * settings or from what the server is.  Palloc'd.

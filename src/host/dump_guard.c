@@ -11,7 +11,7 @@
  *
  *-------------------------------------------------------------------------
  */
-#include "host/dump_guard.h"
+#include "host/host.h"
 
 #include "catalog/namespace.h"
 #include "catalog/pg_namespace.h"

@@ -19,15 +19,12 @@
 
 #include <fnmatch.h>
 
-#include "host/hooks.h"
+#include "host/host.h"
 #include "miscadmin.h"
-#include "tcop/utility.h"
 #include "utils/guc.h"
 
 /* See temp_hba_conf() in pg_upgradecluster. */
 #define TEMPORARY_HBA_FILE	"*/pg_hba.??????.conf"
-
-static ProcessUtility_hook_type prev_ProcessUtility = NULL;
 
 /* The application name would not identify a dump, because PGAPPNAME replaces it. */
 static bool
@@ -39,25 +36,14 @@ begins_dump(const Node *statement)
 		strcmp(set->name, "quote_all_identifiers") == 0;
 }
 
-static void
-refuse_dump(PlannedStmt *pstmt, const char *queryString, bool readOnlyTree,
-			ProcessUtilityContext context, ParamListInfo params, QueryEnvironment *queryEnv,
-			DestReceiver *dest, QueryCompletion *qc)
+void
+dump_upgrade_guard_check(const Node *statement)
 {
-	if (begins_dump(pstmt->utilityStmt))
+	if (begins_dump(statement) && !IsBinaryUpgrade &&
+		fnmatch(TEMPORARY_HBA_FILE, HbaFileName, 0) == 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("cannot upgrade a server with extension \"store\" by a dump"),
 				 errdetail("A dump holds no store data."),
 				 errhint("Run pg_upgradecluster with --method=upgrade.")));
-	prev_ProcessUtility(pstmt, queryString, readOnlyTree, context, params, queryEnv, dest, qc);
-}
-
-void
-dump_upgrade_guard_init(void)
-{
-	if (IsBinaryUpgrade || fnmatch(TEMPORARY_HBA_FILE, HbaFileName, 0) != 0)
-		return;
-	prev_ProcessUtility = ProcessUtility_hook ? ProcessUtility_hook : standard_ProcessUtility;
-	ProcessUtility_hook = refuse_dump;
 }

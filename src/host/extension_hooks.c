@@ -24,14 +24,11 @@
 
 #include <signal.h>
 
-#include "host/dump_guard.h"
-#include "host/hooks.h"
+#include "host/host.h"
 #include "api/admin/host_check.h"
 
 #include "access/xlog.h"
-#include "catalog/objectaccess.h"
 #include "catalog/pg_database.h"
-#include "catalog/pg_extension.h"
 #include "membership/lock_conflict.h"
 #include "commands/dbcommands.h"
 #include "commands/defrem.h"
@@ -46,12 +43,8 @@
 #include "ipc/node_status.h"
 #include "storage/lmgr.h"
 #include "storage/proc.h"
-#include "tcop/utility.h"
 #include "utils/acl.h"
 #include "utils/guc.h"
-
-static object_access_hook_type prev_object_access_hook = NULL;
-static ProcessUtility_hook_type prev_ProcessUtility;
 
 /* Warn that this node leaves its cluster without a word, and goes on counting as a member. */
 static void
@@ -68,22 +61,15 @@ warn_member(void)
 	pfree(node);
 }
 
-static void
-on_object_access(ObjectAccessType access, Oid classId, Oid objectId,
-				 int subId, void *arg)
+void
+extension_note_drop(Oid extension)
 {
-	if (prev_object_access_hook)
-		prev_object_access_hook(access, classId, objectId, subId, arg);
+	char	   *name = get_extension_name(extension);
 
-	if (classId == ExtensionRelationId && access == OAT_DROP)
+	if (name != NULL && strcmp(name, "store") == 0)
 	{
-		char	   *name = get_extension_name(objectId);
-
-		if (name != NULL && strcmp(name, "store") == 0)
-		{
-			warn_member();
-			epoch_begin_at_commit();
-		}
+		warn_member();
+		epoch_begin_at_commit();
 	}
 }
 
@@ -248,14 +234,9 @@ let_others_detect_deadlocks(void)
 							 GUC_ACTION_LOCAL, true, 0, false);
 }
 
-static void
-process_utility(PlannedStmt *pstmt, const char *queryString, bool readOnlyTree,
-				ProcessUtilityContext context, ParamListInfo params,
-				QueryEnvironment *queryEnv, DestReceiver *dest,
-				QueryCompletion *qc)
+void
+extension_before_utility(Node *stmt)
 {
-	Node	   *stmt = pstmt->utilityStmt;
-
 	if (IsA(stmt, CreateExtensionStmt) &&
 		strcmp(((CreateExtensionStmt *) stmt)->extname, "store") == 0)
 		check_create_extension();
@@ -270,20 +251,13 @@ process_utility(PlannedStmt *pstmt, const char *queryString, bool readOnlyTree,
 		lock_conflict_spare_me();
 		let_others_detect_deadlocks();
 	}
-
-	prev_ProcessUtility(dump_guard_prepare(pstmt, queryString), queryString, readOnlyTree, context,
-						params, queryEnv, dest, qc);
-
-	if (IsA(stmt, CreatePublicationStmt) && ((CreatePublicationStmt *) stmt)->for_all_tables &&
-		release_installed() != RELEASE_NONE)
-		host_check_publications();
 }
 
 void
-extension_hooks_init(void)
+extension_after_utility(const Node *stmt)
 {
-	prev_object_access_hook = object_access_hook;
-	object_access_hook = on_object_access;
-	prev_ProcessUtility = ProcessUtility_hook ? ProcessUtility_hook : standard_ProcessUtility;
-	ProcessUtility_hook = process_utility;
+	if (IsA(stmt, CreatePublicationStmt) &&
+		((const CreatePublicationStmt *) stmt)->for_all_tables &&
+		release_installed() != RELEASE_NONE)
+		host_check_publications();
 }

@@ -27,7 +27,7 @@
  *
  *-------------------------------------------------------------------------
  */
-#include "host/hooks.h"
+#include "host/host.h"
 
 #include "access/genam.h"
 #include "access/htup_details.h"
@@ -115,16 +115,16 @@ store_guard(PG_FUNCTION_ARGS)
  * ------------------------------------------------------------------------
  */
 
-static ExecutorStart_hook_type prev_executor_start_hook = NULL;
-
 static const char *store_table(Oid relation);
 
 /* Refuse SELECT ... FOR UPDATE and its kin: the apply worker would have to end the session. */
-static void
-check_row_locks(PlannedStmt *statement)
+void
+guard_check_row_locks(const PlannedStmt *statement, int flags)
 {
 	ListCell   *lc;
 
+	if (allowSystemTableMods || (flags & EXEC_FLAG_EXPLAIN_ONLY) != 0)
+		return;
 	foreach(lc, statement->rowMarks)
 	{
 		PlanRowMark *mark = lfirst_node(PlanRowMark, lc);
@@ -142,18 +142,6 @@ check_row_locks(PlannedStmt *statement)
 				 errhint("Use optimistic locking: write with the resourceVersion that you read, or "
 						 "use store.txn() to check several objects.")));
 	}
-}
-
-static void
-on_executor_start(QueryDesc *query, int flags)
-{
-	if (query->plannedstmt->rowMarks != NIL && !allowSystemTableMods &&
-		(flags & EXEC_FLAG_EXPLAIN_ONLY) == 0)
-		check_row_locks(query->plannedstmt);
-	if (prev_executor_start_hook)
-		prev_executor_start_hook(query, flags);
-	else
-		standard_ExecutorStart(query, flags);
 }
 
 /* ------------------------------------------------------------------------
@@ -214,8 +202,6 @@ static const Part whole = {
 	"\"store.%s\"",
 	"It belongs to extension \"store\" and is dropped with it."
 };
-
-static object_access_hook_type prev_object_access_hook = NULL;
 
 /* Tell whether the extension is being dropped: DROP EXTENSION locks it first. */
 static bool
@@ -496,15 +482,13 @@ check_change(ObjectAccessType access, Oid class, Oid object, int column, Oid par
 	}
 }
 
-static void
-on_object_access(ObjectAccessType access, Oid class, Oid object, int column, void *arg)
+void
+guard_check_object(ObjectAccessType access, Oid class, Oid object, int column, void *arg)
 {
-	if (prev_object_access_hook)
-		prev_object_access_hook(access, class, object, column, arg);
+	Assert(access == OAT_POST_CREATE || access == OAT_POST_ALTER || access == OAT_DROP);
 
 	/* pg_upgrade makes the tables piece by piece. */
-	if ((access != OAT_POST_CREATE && access != OAT_POST_ALTER && access != OAT_DROP) ||
-		IsBinaryUpgrade || !OidIsValid(get_namespace_oid(STORE_SCHEMA, true)))
+	if (IsBinaryUpgrade || !OidIsValid(get_namespace_oid(STORE_SCHEMA, true)))
 		return;
 	if (access == OAT_DROP)
 		check_drop(class, object, column);
@@ -512,13 +496,4 @@ on_object_access(ObjectAccessType access, Oid class, Oid object, int column, voi
 		check_change(access, class, object, column,
 					 access == OAT_POST_ALTER ?
 					 ((ObjectAccessPostAlter *) arg)->auxiliary_id : InvalidOid);
-}
-
-void
-guard_init(void)
-{
-	prev_object_access_hook = object_access_hook;
-	object_access_hook = on_object_access;
-	prev_executor_start_hook = ExecutorStart_hook;
-	ExecutorStart_hook = on_executor_start;
 }

@@ -14,7 +14,7 @@
  *
  *-------------------------------------------------------------------------
  */
-#include "host/hooks.h"
+#include "host/host.h"
 
 #include "access/xact.h"
 #include "base/compat.h"
@@ -28,16 +28,12 @@
 #include "state/access/access_cache.h"
 #include "storage/lmgr.h"
 #include "state/table/table_writer.h"
-#include "tcop/utility.h"
 #include "transport/revocation_list.h"
 #include "utils/acl.h"
 
 /* A Port looks the same without Kerberos' headers. */
 #undef ENABLE_GSS
-#include "libpq/auth.h"
-
-static ClientAuthentication_hook_type prev_ClientAuthentication_hook = NULL;
-static ProcessUtility_hook_type prev_ProcessUtility = NULL;
+#include "libpq/libpq-be.h"
 
 static Login login;
 static bool is_starting = false;
@@ -99,17 +95,16 @@ finish_login(XactEvent event, void *arg)
 		access_check_session();
 }
 
-static void
-note_login(Port *port, int status)
+/* The catalog cache still has the verifier that was checked, even if it has changed since. */
+void
+login_guard_note_password(const Port *port)
 {
-	/* The catalog cache still has the verifier that was checked, even if it has changed since. */
-	if (status == STATUS_OK)
-		login.password = login_password_of(port->user_name);
-	if (prev_ClientAuthentication_hook)
-		prev_ClientAuthentication_hook(port, status);
-	if (status != STATUS_OK)
-		return;
+	login.password = login_password_of(port->user_name);
+}
 
+void
+login_guard_begin(const Port *port)
+{
 	strlcpy(login.role, port->user_name, sizeof(login.role));
 #ifdef USE_OPENSSL
 	if (port->peer_cert_valid && !certificate_keys(port->ssl, login.keys))
@@ -166,8 +161,8 @@ warn_of_kept_grants(Oid role)
 				 errhint("Use store.drop_role() or store.revoke_access().")));
 }
 
-static void
-check_statement(const Node *node)
+void
+login_guard_check_utility(const Node *node)
 {
 	if (IsA(node, AlterRoleStmt))
 	{
@@ -193,22 +188,4 @@ check_statement(const Node *node)
 	else if (IsA(node, RenameStmt) && ((const RenameStmt *) node)->renameType == OBJECT_ROLE)
 		refuse_if_managed(get_role_oid(((const RenameStmt *) node)->subname, true), "rename",
 						  "Create another role, and drop this one.");
-}
-
-static void
-process_utility(PlannedStmt *pstmt, const char *queryString, bool readOnlyTree,
-				ProcessUtilityContext context, ParamListInfo params,
-				QueryEnvironment *queryEnv, DestReceiver *dest, QueryCompletion *qc)
-{
-	check_statement(pstmt->utilityStmt);
-	prev_ProcessUtility(pstmt, queryString, readOnlyTree, context, params, queryEnv, dest, qc);
-}
-
-void
-login_guard_init(void)
-{
-	prev_ClientAuthentication_hook = ClientAuthentication_hook;
-	ClientAuthentication_hook = note_login;
-	prev_ProcessUtility = ProcessUtility_hook ? ProcessUtility_hook : standard_ProcessUtility;
-	ProcessUtility_hook = process_utility;
 }

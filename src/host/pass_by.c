@@ -16,16 +16,14 @@
  *-------------------------------------------------------------------------
  */
 #include "api/admin/health.h"
-#include "host/hooks.h"
+#include "host/host.h"
 
 #include "access/xact.h"
-#include "executor/executor.h"
+#include "base/hook_flags.h"
 #include "miscadmin.h"
 #include "utils/guc.h"
 
 static bool read_only_if_down;
-static bool is_passed_by = false;
-static ExecutorStart_hook_type prev_executor_start_hook = NULL;
 
 /* Judge the node when the settings of a role are taken, which is when a session begins. */
 static bool
@@ -33,31 +31,28 @@ check_setting(bool *value, void **extra, GucSource source)
 {
 	if (*value && (source == PGC_S_USER || source == PGC_S_DATABASE_USER) &&
 		MyProcPort != NULL && IsTransactionState() && !superuser())
-		is_passed_by = health_is_critical();
+		hook_flags.is_passed_by = health_is_critical();
 	return true;
 }
 
 static void
 assign_setting(bool value, void *extra)
 {
-	if (value && is_passed_by)
+	if (value && hook_flags.is_passed_by)
 		SetConfigOption("default_transaction_read_only", "on", PGC_USERSET, PGC_S_SESSION);
 }
 
-static void
-on_executor_start(QueryDesc *query, int flags)
+void
+pass_by_check(void)
 {
-	if (is_passed_by && !health_is_critical())
+	Assert(hook_flags.is_passed_by);
+	if (!health_is_critical())
 		ereport(FATAL,
 				(errcode(ERRCODE_ADMIN_SHUTDOWN),
 				 errmsg("the store is available again on this node"),
 				 errdetail("The session was read-only because it started while the store was "
 						   "unavailable."),
 				 errhint("Connect again.")));
-	if (prev_executor_start_hook)
-		prev_executor_start_hook(query, flags);
-	else
-		standard_ExecutorStart(query, flags);
 }
 
 void
@@ -71,6 +66,4 @@ pass_by_init(void)
 							 false,
 							 PGC_USERSET, GUC_DISALLOW_IN_FILE,
 							 check_setting, assign_setting, NULL);
-	prev_executor_start_hook = ExecutorStart_hook;
-	ExecutorStart_hook = on_executor_start;
 }

@@ -16,13 +16,12 @@
  *
  *-------------------------------------------------------------------------
  */
-#include "host/hooks.h"
+#include "host/host.h"
 
-#include "access/transam.h"
 #include "host/old_signatures.h"
 #include "catalog/dependency.h"
-#include "catalog/objectaccess.h"
 #include "catalog/pg_extension.h"
+#include "catalog/pg_proc.h"
 #include "membership/lock_conflict.h"
 #include "commands/extension.h"
 #include "base/release.h"
@@ -33,9 +32,6 @@
 #include "tcop/utility.h"
 #include "utils/builtins.h"
 #include "utils/guc.h"
-
-static object_access_hook_type prev_object_access_hook = NULL;
-static ProcessUtility_hook_type prev_ProcessUtility;
 
 static void
 check_release(void)
@@ -50,17 +46,13 @@ check_release(void)
 				 errhint("%s", hint)));
 }
 
-static void
-on_object_access(ObjectAccessType access, Oid class, Oid object, int column, void *arg)
+void
+release_guard_check_function(Oid function)
 {
 	const char *hint;
 
-	if (prev_object_access_hook)
-		prev_object_access_hook(access, class, object, column, arg);
-
-	if (access == OAT_FUNCTION_EXECUTE && object >= FirstNormalObjectId &&
-		release_unsupported(&hint) != NULL &&
-		getExtensionOfObject(class, object) == get_extension_oid("store", true))
+	if (release_unsupported(&hint) != NULL &&
+		getExtensionOfObject(ProcedureRelationId, function) == get_extension_oid("store", true))
 		check_release();
 }
 
@@ -99,18 +91,21 @@ migrate_preview(void)
 	AtEOXact_GUC(true, level);
 }
 
-static void
-process_utility(PlannedStmt *pstmt, const char *queryString, bool readOnlyTree,
-				ProcessUtilityContext context, ParamListInfo params,
-				QueryEnvironment *queryEnv, DestReceiver *dest, QueryCompletion *qc)
+static bool
+is_update(const Node *stmt)
+{
+	return IsA(stmt, AlterExtensionStmt) &&
+		strcmp(((const AlterExtensionStmt *) stmt)->extname, "store") == 0;
+}
+
+PlannedStmt *
+release_guard_before_utility(PlannedStmt *pstmt)
 {
 	Node	   *stmt = pstmt->utilityStmt;
-	bool		is_update = IsA(stmt, AlterExtensionStmt) &&
-		strcmp(((AlterExtensionStmt *) stmt)->extname, "store") == 0;
 
-	if (is_update && release_installed() == RELEASE_PREVIEW && superuser())
+	if (is_update(stmt) && release_installed() == RELEASE_PREVIEW && superuser())
 		migrate_preview();
-	if (is_update ||
+	if (is_update(stmt) ||
 		(IsA(stmt, ListenStmt) && listeners_is_channel(((ListenStmt *) stmt)->conditionname)))
 		check_release();
 	if (IsA(stmt, GrantStmt))
@@ -118,19 +113,13 @@ process_utility(PlannedStmt *pstmt, const char *queryString, bool readOnlyTree,
 		pstmt = copyObject(pstmt);
 		old_signatures_resolve((GrantStmt *) pstmt->utilityStmt);
 	}
-
-	prev_ProcessUtility(pstmt, queryString, readOnlyTree, context, params, queryEnv, dest, qc);
-
-	/* Roll back an update to a release that is newer than the running library. */
-	if (is_update)
-		check_release();
+	return pstmt;
 }
 
+/* Roll back an update to a release that is newer than the running library. */
 void
-release_guard_init(void)
+release_guard_after_utility(const Node *stmt)
 {
-	prev_object_access_hook = object_access_hook;
-	object_access_hook = on_object_access;
-	prev_ProcessUtility = ProcessUtility_hook ? ProcessUtility_hook : standard_ProcessUtility;
-	ProcessUtility_hook = process_utility;
+	if (is_update(stmt))
+		check_release();
 }

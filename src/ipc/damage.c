@@ -14,8 +14,6 @@
 #include "ipc/worker.h"
 #include "storage/proc.h"
 
-static emit_log_hook_type prev_emit_log_hook = NULL;
-
 void
 damage_report(Damage damage, const char *evidence)
 {
@@ -70,19 +68,4 @@ damage_note_error(const ErrorData *error)
 	if (worker_is_me() ||
 		(sqlstate != ERRCODE_INTERNAL_ERROR && sqlstate != ERRCODE_UNDEFINED_FILE))
 		damage_suspect();
-}
-
-static void
-note_logged_error(ErrorData *error)
-{
-	damage_note_error(error);
-	if (prev_emit_log_hook)
-		prev_emit_log_hook(error);
-}
-
-void
-damage_init(void)
-{
-	prev_emit_log_hook = emit_log_hook;
-	emit_log_hook = note_logged_error;
 }

@@ -47,6 +47,4 @@ extern void damage_suspect(void);
 /* Do so if an error suggests damage.  Errors that reach the server log need no call. */
 extern void damage_note_error(const ErrorData *error);
 
-extern void damage_init(void);
-
 #endif							/* STORE_DAMAGE_H */

@@ -77,7 +77,6 @@ static const struct
 };
 
 static Ending *endings = NULL;	/* one for each process, by its number */
-static emit_log_hook_type prev_emit_log_hook = NULL;
 
 const SharedMemory end_session_memory = {
 	.name = "store endings",
@@ -101,8 +100,8 @@ take_reason(void)
 	return (EndReason) pg_atomic_exchange_u32(&ending->reason, END_NO_REASON);
 }
 
-static void
-add_reason(ErrorData *edata)
+void
+end_session_add_reason(ErrorData *edata)
 {
 	if (edata->sqlerrcode == ERRCODE_QUERY_CANCELED ||
 		edata->sqlerrcode == ERRCODE_ADMIN_SHUTDOWN)
@@ -115,15 +114,6 @@ add_reason(ErrorData *edata)
 			edata->hint = pstrdup(texts[reason].hint);
 		}
 	}
-	if (prev_emit_log_hook)
-		prev_emit_log_hook(edata);
-}
-
-void
-end_session_init(void)
-{
-	prev_emit_log_hook = emit_log_hook;
-	emit_log_hook = add_reason;
 }
 
 static void

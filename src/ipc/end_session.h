@@ -29,8 +29,8 @@ typedef enum EndReason
 
 extern const SharedMemory end_session_memory;
 
-/* Chain the hook that adds the reason (_PG_init). */
-extern void end_session_init(void);
+/* Add the reason to an error with which this process reports such an interruption. */
+extern void end_session_add_reason(ErrorData *edata);
 
 /*
  * Cancel what a session runs, or end it.  Does nothing if the process has gone.

@@ -27,10 +27,6 @@
 #include "utils/guc.h"
 #include "utils/pidfile.h"
 
-/* A Port looks the same without Kerberos' headers. */
-#undef ENABLE_GSS
-#include "libpq/auth.h"
-
 /* What the postmaster says of itself, in the data directory. */
 #define POSTMASTER_FILE		"postmaster.pid"
 
@@ -76,8 +72,6 @@ static const Setting no_auditing[] = {
 	{"pgaudit.log", "none"}
 };
 
-static ClientAuthentication_hook_type prev_ClientAuthentication_hook = NULL;
-
 static bool
 is_of_member(const char *name)
 {
@@ -107,33 +101,22 @@ apply_settings(const Setting *settings, int count, GucSource source)
  * Configure an internal session before its first statement.  The client cannot do this with
  * connection options: it does not know the server's version, and need not be a superuser.
  */
-static void
-configure_session(Port *port, int status)
+void
+member_sessions_configure(const char *name, const char *user)
 {
-	const char *name = port->application_name;
-
-	if (prev_ClientAuthentication_hook)
-		prev_ClientAuthentication_hook(port, status);
-	if (status != STATUS_OK || name == NULL || !(is_of_member(name) || is_of_endpoint(name)))
+	if (name == NULL || !(is_of_member(name) || is_of_endpoint(name)))
 		return;
 
 	/* This source outranks the configuration files and ALTER ROLE, but not connection options. */
 	apply_settings(session_defaults, lengthof(session_defaults), PGC_S_CLIENT);
 
 	/* The name alone must not let an ordinary user evade logging. */
-	if (is_of_endpoint(name) && has_bypassrls_privilege(get_role_oid(port->user_name, true)))
+	if (is_of_endpoint(name) && has_bypassrls_privilege(get_role_oid(user, true)))
 		apply_settings(no_parameter_logging, lengthof(no_parameter_logging), PGC_S_OVERRIDE);
 
 	/* A superuser could set this as a connection option anyway.  ALTER ROLE outranks it. */
-	if (is_of_endpoint(name) && superuser_arg(get_role_oid(port->user_name, true)))
+	if (is_of_endpoint(name) && superuser_arg(get_role_oid(user, true)))
 		apply_settings(no_auditing, lengthof(no_auditing), PGC_S_USER);
-}
-
-void
-member_sessions_init(void)
-{
-	prev_ClientAuthentication_hook = ClientAuthentication_hook;
-	ClientAuthentication_hook = configure_session;
 }
 
 /*

@@ -13,8 +13,8 @@
 
 #include "base/store.h"
 
-/* Install the hook that shields these sessions from server-wide timeouts and defaults. */
-extern void member_sessions_init(void);
+/* Shield a new session from server-wide timeouts and defaults, if its name is one of these. */
+extern void member_sessions_configure(const char *name, const char *user);
 
 /* Has a shutdown been requested?  A smart shutdown does not signal background workers. */
 extern bool server_is_stopping(void);

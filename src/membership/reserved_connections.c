@@ -31,10 +31,6 @@
 #include "utils/acl.h"
 #include "utils/syscache.h"
 
-/* A Port looks the same without Kerberos' headers. */
-#undef ENABLE_GSS
-#include "libpq/auth.h"
-
 /* For its messages, and for what it calls besides: admission, a copy, a question. */
 #define CONNECTIONS_PER_MEMBER	2
 
@@ -42,8 +38,6 @@
 
 /* The roles that may speak as a member; InvalidOid: unused. */
 static pg_atomic_uint32 *roles = NULL;
-
-static ClientAuthentication_hook_type prev_ClientAuthentication_hook = NULL;
 
 const SharedMemory reserved_connections_memory = {
 	.name = "store reserved connections",
@@ -83,22 +77,19 @@ speaks_as_member(Oid role)
 	return false;
 }
 
-static void
-refuse_last_connections(Port *port, int status)
+void
+reserved_connections_check(const char *user)
 {
 	int			n_reserved;
 	Oid			role;
 
-	if (prev_ClientAuthentication_hook)
-		prev_ClientAuthentication_hook(port, status);
-
 	/* Streaming replication has connections of its own. */
-	if (status != STATUS_OK || am_walsender)
+	if (am_walsender)
 		return;
 	n_reserved = count_reserved();
 	if (HaveNFreeProcs(n_reserved + SERVER_RESERVED_CONNECTIONS))
 		return;
-	role = get_role_oid(port->user_name, true);
+	role = get_role_oid(user, true);
 	if (!OidIsValid(role) || superuser_arg(role) || speaks_as_member(role))
 		return;
 	ereport(FATAL,
@@ -107,13 +98,6 @@ refuse_last_connections(Port *port, int status)
 			 errdetail("%d are kept free, so that members can always reach each other.",
 					   n_reserved),
 			 errhint("Close sessions that are not needed, or raise max_connections.")));
-}
-
-void
-reserved_connections_init(void)
-{
-	prev_ClientAuthentication_hook = ClientAuthentication_hook;
-	ClientAuthentication_hook = refuse_last_connections;
 }
 
 /* Remember the role of a member, or without space let it compete with users. */

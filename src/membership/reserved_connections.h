@@ -17,8 +17,8 @@
 
 extern const SharedMemory reserved_connections_memory;
 
-/* Chain the hook that refuses a login (_PG_init). */
-extern void reserved_connections_init(void);
+/* Refuse an authenticated client if it would take one of them. */
+extern void reserved_connections_check(const char *user);
 
 /*
  * Read from the catalogs which roles may speak as a member; the raft worker does

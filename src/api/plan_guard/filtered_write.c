@@ -26,7 +26,7 @@
  */
 #include "base/store.h"
 
-#include "api/hooks.h"
+#include "api/plan_guard/plan_guard.h"
 #include "api/view/view_row.h"
 #include "api/plan_guard/write_calls.h"
 #include "catalog/pg_proc.h"
@@ -34,7 +34,6 @@
 #include "base/release.h"
 #include "miscadmin.h"
 #include "nodes/nodeFuncs.h"
-#include "optimizer/planner.h"
 #include "parser/parsetree.h"
 #include "utils/lsyscache.h"
 
@@ -57,8 +56,7 @@ typedef struct Flow
 
 typedef struct Statement
 {
-	List	   *fences;			/* names of the MATERIALIZED CTEs */
-	bool		has_distinct_on;
+	const QueryTraits *traits;
 	PlannedStmt *plan;
 	Flow	   *subplans;		/* by plan_id */
 	Bitmapset  *params;			/* executor parameters that depend on a result */
@@ -78,8 +76,6 @@ typedef struct Step
 	Flow		out;
 	bool		uses_result;	/* set by inspect() */
 } Step;
-
-static planner_hook_type prev_planner_hook = NULL;
 
 static Flow check_plan(Statement *statement, Plan *plan);
 
@@ -337,7 +333,7 @@ check_cte(Step *step, const CteScan *scan)
 	const char *name = rt_fetch(scan->scan.scanrelid, step->statement->plan->rtable)->ctename;
 
 	step->out = step->scanned = step->statement->subplans[scan->ctePlanId];
-	foreach_ptr(char, fence, step->statement->fences)
+	foreach_ptr(char, fence, step->statement->traits->fences)
 	{
 		if (strcmp(fence, name) == 0)
 			step->out.write = InvalidOid;
@@ -425,7 +421,7 @@ check_node(Step *step, Plan *plan)
 			check_conditions(step, ((WindowAgg *) plan)->runCondition, "a window condition");
 			break;
 		case T_Unique:
-			if (step->statement->has_distinct_on && writes_per_row(out) &&
+			if (step->statement->traits->has_distinct_on && writes_per_row(out) &&
 				!are_results(out, ((Unique *) plan)->uniqColIdx, ((Unique *) plan)->numCols))
 				refuse(step->statement, out->write, "DISTINCT ON");
 			break;
@@ -487,22 +483,30 @@ check_plan(Statement *statement, Plan *plan)
  * ------------------------------------------------------------------------
  */
 
-/* Collect what the plan no longer shows. */
 static bool
 inspect_query(Node *node, void *context)
 {
-	Statement  *statement = context;
+	QueryTraits *traits = context;
 
 	if (node == NULL)
 		return false;
 	if (IsA(node, CommonTableExpr) &&
 		((CommonTableExpr *) node)->ctematerialized == CTEMaterializeAlways)
-		statement->fences = lappend(statement->fences, ((CommonTableExpr *) node)->ctename);
+		traits->fences = lappend(traits->fences, ((CommonTableExpr *) node)->ctename);
 	if (!IsA(node, Query))
 		return expression_tree_walker(node, inspect_query, context);
-	statement->has_distinct_on |= ((Query *) node)->hasDistinctOn;
+	traits->has_distinct_on |= ((Query *) node)->hasDistinctOn;
 	return query_has_subqueries((Query *) node) &&
 		query_tree_walker((Query *) node, inspect_query, context, QTW_IGNORE_JOINALIASES);
+}
+
+QueryTraits
+filtered_write_inspect(Query *query)
+{
+	QueryTraits traits = {0};
+
+	(void) inspect_query((Node *) query, &traits);
+	return traits;
 }
 
 /* A subplan is numbered after those that it uses. */
@@ -544,19 +548,11 @@ selects_for_write(const Statement *statement)
 	return false;
 }
 
-static PlannedStmt *
-plan_and_check(Query *parse, const char *text, int options, ParamListInfo params)
+void
+filtered_write_check(PlannedStmt *plan, const QueryTraits *traits)
 {
-	Statement	statement = {0};
+	Statement	statement = {.traits = traits,.plan = plan};
 	List	   *checked = NIL;
-
-	(void) inspect_query((Node *) parse, &statement);
-	statement.plan = (prev_planner_hook ? prev_planner_hook : standard_planner)
-		(parse, text, options, params);
-
-	/* Each function that is not built in has an entry there. */
-	if (statement.plan->invalItems == NIL)
-		return statement.plan;
 
 	check_statement(&statement, InvalidOid);
 	foreach_ptr(FuncExpr, call, statement.calls)
@@ -566,13 +562,5 @@ plan_and_check(Query *parse, const char *text, int options, ParamListInfo params
 		checked = lappend_oid(checked, call->funcid);
 	}
 	if (selects_for_write(&statement))
-		write_call_mark_plan(statement.plan);
-	return statement.plan;
-}
-
-void
-filtered_write_init(void)
-{
-	prev_planner_hook = planner_hook;
-	planner_hook = plan_and_check;
+		write_call_mark_plan(plan);
 }

@@ -19,19 +19,16 @@
  */
 #include "base/store.h"
 
-#include "api/hooks.h"
+#include "api/plan_guard/plan_guard.h"
 #include "api/plan_guard/write_calls.h"
 
 #include "catalog/namespace.h"
 #include "base/compat.h"
 #include "base/release.h"
 #include "nodes/nodeFuncs.h"
-#include "parser/analyze.h"
 #include "parser/parse_node.h"
 #include "tcop/utility.h"
 #include "utils/lsyscache.h"
-
-static post_parse_analyze_hook_type prev_post_parse_analyze_hook = NULL;
 
 typedef struct Walk
 {
@@ -53,7 +50,7 @@ refuse(ParseState *pstate, Oid function, int location)
 			 parser_errposition(pstate, location)));
 }
 
-static bool
+static pg_attribute_hot bool
 find_repeated(Node *node, void *context)
 {
 	Walk	   *walk = (Walk *) context;
@@ -141,28 +138,23 @@ check_unanalyzed(ParseState *pstate, Node *body)
 	}
 }
 
-static void
-check_statement(ParseState *pstate, Query *query, JumbleState *jstate)
+pg_attribute_hot void
+repeated_call_check_query(ParseState *pstate, Query *query)
 {
 	Walk		walk = {.pstate = pstate};
-	Node	   *utility = query->utilityStmt;
 
-	if (prev_post_parse_analyze_hook)
-		prev_post_parse_analyze_hook(pstate, query, jstate);
-
-	if (utility != NULL && IsA(utility, CreateFunctionStmt))
-		check_unanalyzed(pstate, ((CreateFunctionStmt *) utility)->sql_body);
-	else if (utility != NULL && IsA(utility, RuleStmt))
-		check_unanalyzed(pstate, (Node *) ((RuleStmt *) utility)->actions);
-	else if (utility != NULL)
-		query = UtilityContainsQuery(utility);
-	if (query != NULL && release_installed() != RELEASE_NONE)
-		(void) find_repeated((Node *) query, &walk);
+	(void) find_repeated((Node *) query, &walk);
 }
 
 void
-repeated_call_init(void)
+repeated_call_check_utility(ParseState *pstate, Node *utility)
 {
-	prev_post_parse_analyze_hook = post_parse_analyze_hook;
-	post_parse_analyze_hook = check_statement;
+	Query	   *query = UtilityContainsQuery(utility);
+
+	if (IsA(utility, CreateFunctionStmt))
+		check_unanalyzed(pstate, ((CreateFunctionStmt *) utility)->sql_body);
+	else if (IsA(utility, RuleStmt))
+		check_unanalyzed(pstate, (Node *) ((RuleStmt *) utility)->actions);
+	else if (query != NULL && release_installed() != RELEASE_NONE)
+		repeated_call_check_query(pstate, query);
 }

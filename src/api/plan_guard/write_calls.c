@@ -14,15 +14,14 @@
 
 #include "access/htup_details.h"
 #include "access/transam.h"
-#include "api/hooks.h"
 #include "catalog/namespace.h"
 #include "catalog/pg_language.h"
 #include "catalog/pg_proc.h"
 #include "catalog/pg_type.h"
 #include "base/compat.h"
+#include "base/hook_flags.h"
 #include "base/release.h"
 #include "nodes/nodeFuncs.h"
-#include "optimizer/planner.h"
 #include "utils/lsyscache.h"
 #include "utils/memutils.h"
 #include "utils/syscache.h"
@@ -32,13 +31,8 @@
 
 #define MARKED_CACHE	(-2)
 
-static planner_hook_type prev_planner_hook = NULL;
-static needs_fmgr_hook_type prev_needs_fmgr_hook = NULL;
-static fmgr_hook_type prev_fmgr_hook = NULL;
-
 /* The functions of which this session has marked a call. */
 static List *marked_functions = NIL;
-static bool is_planning = false;
 
 /* The outermost marked call that is running, and how many are. */
 static Oid	running_function = InvalidOid;
@@ -133,6 +127,7 @@ write_call_mark(FuncExpr *call)
 
 	marked_functions = list_append_unique_oid(marked_functions, call->funcid);
 	MemoryContextSwitchTo(caller);
+	hook_flags.has_marked_calls = true;
 	call->location = MARKED_LOCATION;
 }
 
@@ -174,61 +169,21 @@ write_call_check(void)
 		write_call_refuse(running_function, "LIMIT, OFFSET, a join or a condition");
 }
 
-/* The planner would not inline a function that needs the hook. */
-static PlannedStmt *
-plan_unhooked(Query *parse, const char *text, int options, ParamListInfo params)
+bool
+write_call_was_marked(Oid function)
 {
-	volatile planner_hook_type plan = prev_planner_hook ? prev_planner_hook : standard_planner;
-	PlannedStmt *volatile result = NULL;
-
-	if (marked_functions == NIL || is_planning)
-		return plan(parse, text, options, params);
-	is_planning = true;
-	PG_TRY();
-	{
-		result = plan(parse, text, options, params);
-	}
-	PG_CATCH();
-	{
-		is_planning = false;
-		PG_RE_THROW();
-	}
-	PG_END_TRY();
-	is_planning = false;
-	return result;
+	return list_member_oid(marked_functions, function);
 }
 
-static bool
-needs_hook(Oid function)
-{
-	return (!is_planning && list_member_oid(marked_functions, function)) ||
-		(prev_needs_fmgr_hook != NULL && prev_needs_fmgr_hook(function));
-}
-
-static void
-on_call(FmgrHookEventType event, FmgrInfo *function, Datum *argument)
+void
+write_call_follow(FmgrHookEventType event, const FmgrInfo *function)
 {
 	const FuncExpr *call = (const FuncExpr *) function->fn_expr;
 
-	if (prev_fmgr_hook != NULL && event == FHET_START)
-		prev_fmgr_hook(event, function, argument);
 	if (call != NULL && IsA(call, FuncExpr) && call->location == MARKED_LOCATION)
 	{
 		if (n_running == 0)
 			running_function = call->funcid;
 		n_running += event == FHET_START ? 1 : -1;
 	}
-	if (prev_fmgr_hook != NULL && event != FHET_START)
-		prev_fmgr_hook(event, function, argument);
-}
-
-void
-write_calls_init(void)
-{
-	prev_planner_hook = planner_hook;
-	planner_hook = plan_unhooked;
-	prev_needs_fmgr_hook = needs_fmgr_hook;
-	needs_fmgr_hook = needs_hook;
-	prev_fmgr_hook = fmgr_hook;
-	fmgr_hook = on_call;
 }

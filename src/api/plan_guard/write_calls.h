@@ -29,6 +29,10 @@ extern bool write_call_is_possible(Oid function);
 /* Note that a plan can discard the rows for which it makes this call of such a function. */
 extern void write_call_mark(FuncExpr *call);
 
+/* Tell whether this session has marked a call of a function.  Each start and end is then needed. */
+extern bool write_call_was_marked(Oid function);
+extern void write_call_follow(FmgrHookEventType event, const FmgrInfo *function);
+
 /* Note, and tell, that a plan selects rows of the store for functions that write. */
 extern void write_call_mark_plan(PlannedStmt *plan);
 extern bool write_call_plan_is_marked(const PlannedStmt *plan);

@@ -18,16 +18,13 @@
  */
 #include "base/store.h"
 
-#include "api/hooks.h"
+#include "api/plan_guard/plan_guard.h"
 #include "api/plan_guard/write_calls.h"
 #include "base/compat.h"
-#include "optimizer/geqo.h"
 #include "optimizer/joininfo.h"
 #include "optimizer/optimizer.h"
 #include "optimizer/pathnode.h"
 #include "optimizer/paths.h"
-
-static join_search_hook_type prev_join_search_hook = NULL;
 
 /* Return the functions of a base relation, or NULL. */
 static Node *
@@ -160,25 +157,12 @@ join_after(PlannerInfo *root, RelOptInfo *write, Relids selectors)
 	set_cheapest(write);
 }
 
-static RelOptInfo *
-search_joins(PlannerInfo *root, int levels_needed, List *rels)
+void
+write_order_prepare(PlannerInfo *root, List *rels)
 {
 	foreach_ptr(RelOptInfo, rel, rels)
 	{
 		if (is_write(root, rel))
 			join_after(root, rel, find_selectors(root, rels, rel));
 	}
-
-	if (prev_join_search_hook != NULL)
-		return prev_join_search_hook(root, levels_needed, rels);
-	if (enable_geqo && levels_needed >= geqo_threshold)
-		return geqo(root, levels_needed, rels);
-	return standard_join_search(root, levels_needed, rels);
-}
-
-void
-write_order_init(void)
-{
-	prev_join_search_hook = join_search_hook;
-	join_search_hook = search_joins;
 }

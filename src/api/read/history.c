@@ -21,7 +21,7 @@
  */
 #include "api/api.h"
 
-#include "api/hooks.h"
+#include "api/read/history.h"
 #include "api/row_builder.h"
 #include "catalog/pg_type.h"
 #include "base/compat.h"
@@ -32,7 +32,6 @@
 #include "jit/jit.h"
 #include "miscadmin.h"
 #include "nodes/value.h"
-#include "optimizer/planner.h"
 #include "port/pg_bitutils.h"
 #include "kube/scope.h"
 #include "state/history/history_jump.h"
@@ -62,8 +61,6 @@ typedef struct Bounds
 	List	   *ledgers;
 	const char *origin;			/* for which they hold; NULL: all */
 } Bounds;
-
-static planner_hook_type prev_planner_hook = NULL;
 
 /* Return the snapshot's position, and keep it readable until the transaction ends. */
 static AppliedPosition
@@ -401,23 +398,12 @@ store_retention(PG_FUNCTION_ARGS)
  * Compiling the scans of all segments takes seconds and saves nothing.  store.objects_at()
  * cannot have a SET clause, which would prevent inlining, so recognize it by its view.
  */
-static PlannedStmt *
-plan_without_jit(Query *parse, const char *text, int options, ParamListInfo params)
+void
+history_avoid_jit(PlannedStmt *plan)
 {
-	PlannedStmt *plan = (prev_planner_hook ? prev_planner_hook : standard_planner)
-		(parse, text, options, params);
-
 	for (int i = 0; plan->jitFlags != PGJIT_NONE && i < list_length(plan->relationOids); i++)
 	{
 		if (release_owns_relation(list_nth_oid(plan->relationOids, i), "key_history"))
 			plan->jitFlags = PGJIT_NONE;
 	}
-	return plan;
-}
-
-void
-history_hook_init(void)
-{
-	prev_planner_hook = planner_hook;
-	planner_hook = plan_without_jit;
 }

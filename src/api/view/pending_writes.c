@@ -20,7 +20,6 @@
 #include "access/xact.h"
 #include "api/write/admission.h"
 #include "api/api.h"
-#include "api/hooks.h"
 #include "api/write/write.h"
 #include "base/compat.h"
 #include "ipc/local_commits.h"

@@ -78,4 +78,7 @@ extern bool pending_writes_commit(bool may_repeat);
 /* After that, return the stored state of an object; NULL if it was not written or is deleted. */
 extern const StoredObject *pending_writes_committed(const ResourceKey *key);
 
+/* Define store.committed_version. */
+extern void pending_writes_init(void);
+
 #endif							/* STORE_PENDING_WRITES_H */

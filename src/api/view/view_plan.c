@@ -13,10 +13,10 @@
  *
  *-------------------------------------------------------------------------
  */
-#include "api/hooks.h"
+#include "api/view/view_plan.h"
+
 #include "api/view/view_key.h"
 #include "api/view/view_row.h"
-
 #include "catalog/namespace.h"
 #include "catalog/pg_proc.h"
 #include "catalog/pg_type.h"
@@ -24,13 +24,10 @@
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
 #include "nodes/nodeFuncs.h"
-#include "optimizer/planner.h"
 #include "parser/parsetree.h"
 #include "utils/catcache.h"
 #include "utils/lsyscache.h"
 #include "utils/syscache.h"
-
-static planner_hook_type prev_planner_hook = NULL;
 
 static void
 remove_conflict_target(OnConflictExpr *conflict)
@@ -123,38 +120,23 @@ prepare_query(Node *node, void *context)
 
 /* The parser has locked the view for a write or FOR UPDATE, so other queries need no search. */
 static Oid
-find_locked_view(const Query *query)
+find_locked_view(void)
 {
-	Oid			view;
+	Oid			view = get_relname_relid(VIEW_NAME, get_namespace_oid(STORE_SCHEMA, true));
 	LOCKTAG		tag;
 
-	if (query->onConflict == NULL && !query_has_subqueries(query))
-		return InvalidOid;
-	view = get_relname_relid(VIEW_NAME, get_namespace_oid(STORE_SCHEMA, true));
 	SET_LOCKTAG_RELATION(tag, MyDatabaseId, view);
 	return LockHeldByMe(&tag, RowShareLock, false) || LockHeldByMe(&tag, RowExclusiveLock, false) ?
 		view : InvalidOid;
 }
 
-static PlannedStmt *
-plan_with_view(Query *parse, const char *text, int options, ParamListInfo params)
+bool
+view_plan_prepare(Query *query)
 {
-	Oid			view = find_locked_view(parse);
-	bool		is_keyed = OidIsValid(view) && view_key_is_named(parse, view);
-	PlannedStmt *plan;
+	Oid			view = find_locked_view();
+	bool		is_keyed = OidIsValid(view) && view_key_is_named(query, view);
 
 	if (OidIsValid(view))
-		(void) prepare_query((Node *) parse, &view);
-	plan = (prev_planner_hook ? prev_planner_hook : standard_planner)
-		(parse, text, options, params);
-	if (is_keyed)
-		view_key_mark_plan(plan);
-	return plan;
-}
-
-void
-view_plan_init(void)
-{
-	prev_planner_hook = planner_hook;
-	planner_hook = plan_with_view;
+		(void) prepare_query((Node *) query, &view);
+	return is_keyed;
 }

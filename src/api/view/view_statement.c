@@ -3,9 +3,9 @@
  * view_statement.c
  *	  The running statements that write or lock rows of store.writable_resources.
  *
- * The view's trigger sees one row at a time.  These executor hooks do what concerns the whole
- * statement: they give it a current snapshot (view_snapshot.c), let the trigger find its
- * ON CONFLICT clause, and repeat it after a conflict (view_autocommit.c).
+ * The view's trigger sees one row at a time.  This file does what concerns the whole statement:
+ * it gives it a current snapshot (view_snapshot.c), lets the trigger find its ON CONFLICT
+ * clause, and repeats it after a conflict (view_autocommit.c).
  *
  * A statement that selects rows for a write function gets a current snapshot too.
  *
@@ -17,17 +17,16 @@
 
 #include "access/xact.h"
 #include "api/api.h"
-#include "api/hooks.h"
 #include "api/view/pending_writes.h"
 #include "api/view/view_autocommit.h"
 #include "api/view/view_row.h"
 #include "api/view/view_scan.h"
 #include "api/view/view_snapshot.h"
 #include "api/plan_guard/write_calls.h"
-#include "catalog/objectaccess.h"
 #include "catalog/pg_namespace.h"
 #include "catalog/pg_proc.h"
 #include "base/compat.h"
+#include "base/hook_flags.h"
 #include "base/release.h"
 #include "lib/ilist.h"
 #include "state/access/grant_policy.h"
@@ -47,16 +46,10 @@ typedef struct ViewStatement
 	MemoryContextCallback unlink;
 } ViewStatement;
 
-static ExecutorStart_hook_type prev_executor_start_hook = NULL;
-static ExecutorRun_hook_type prev_executor_run_hook = NULL;
-static ExecutorFinish_hook_type prev_executor_finish_hook = NULL;
-static object_access_hook_type prev_object_access_hook = NULL;
-
 /* The newest is first. */
 static dlist_head statements = DLIST_STATIC_INIT(statements);
 
 /* The executor announces each function of a plan when it starts. */
-static bool is_counting = false;
 static uint64 n_volatile_calls = 0;
 
 /* ------------------------------------------------------------------------
@@ -127,7 +120,7 @@ view_conflict_update(ModifyTableState *insert, Row *existing, Row *excluded, Row
 }
 
 /* ------------------------------------------------------------------------
- * Hooks
+ * For the executor's hooks
  * ------------------------------------------------------------------------
  */
 
@@ -149,12 +142,11 @@ may_have_side_effects(Oid function)
 	return !view_is_function(function, "lock_row");
 }
 
-static void
-on_object_access(ObjectAccessType access, Oid class, Oid object, int column, void *argument)
+void
+view_statement_count_function(Oid function)
 {
-	if (prev_object_access_hook)
-		prev_object_access_hook(access, class, object, column, argument);
-	if (is_counting && access == OAT_FUNCTION_EXECUTE && may_have_side_effects(object))
+	Assert(hook_flags.counts_functions);
+	if (may_have_side_effects(function))
 		n_volatile_calls++;
 }
 
@@ -174,36 +166,38 @@ static void
 unlink_statement(void *argument)
 {
 	dlist_delete(&((ViewStatement *) argument)->link);
+	hook_flags.has_view_statements = !dlist_is_empty(&statements);
 }
 
 static void
-start_executor(QueryDesc *query, int flags)
+start_executor(QueryDesc *query, int flags, ExecutorStart_hook_type start)
 {
-	(prev_executor_start_hook ? prev_executor_start_hook : standard_ExecutorStart) (query, flags);
+	start(query, flags);
 	if (pending_writes_exist() && (flags & EXEC_FLAG_EXPLAIN_ONLY) == 0 &&
 		locks_view(query->plannedstmt, AccessShareLock))
 		view_scan_narrow(query);
 }
 
 static void
-start_statement(QueryDesc *query, int flags, bool lacks_barrier, uint64 grants)
+start_statement(QueryDesc *query, int flags, ExecutorStart_hook_type start, bool lacks_barrier,
+				uint64 grants)
 {
-	bool		was_counting = is_counting;
+	bool		was_counting = hook_flags.counts_functions;
 	uint64		n_before = n_volatile_calls;
 	ViewStatement *statement;
 
-	is_counting = true;
+	hook_flags.counts_functions = true;
 	PG_TRY();
 	{
-		start_executor(query, flags);
+		start_executor(query, flags, start);
 	}
 	PG_CATCH();
 	{
-		is_counting = was_counting;
+		hook_flags.counts_functions = was_counting;
 		PG_RE_THROW();
 	}
 	PG_END_TRY();
-	is_counting = was_counting;
+	hook_flags.counts_functions = was_counting;
 
 	statement = MemoryContextAlloc(query->estate->es_query_cxt, sizeof(ViewStatement));
 	*statement = (ViewStatement) {
@@ -215,6 +209,7 @@ start_statement(QueryDesc *query, int flags, bool lacks_barrier, uint64 grants)
 		.unlink = {unlink_statement, statement}
 	};
 	dlist_push_head(&statements, &statement->link);
+	hook_flags.has_view_statements = true;
 	MemoryContextRegisterResetCallback(query->estate->es_query_cxt, &statement->unlink);
 }
 
@@ -234,8 +229,8 @@ planned_grants(const QueryDesc *repetition)
 	elog(ERROR, "could not find the statement that is repeated");
 }
 
-static void
-on_executor_start(QueryDesc *query, int flags)
+void
+view_statement_start(QueryDesc *query, int flags, ExecutorStart_hook_type start)
 {
 	uint64		confirmed = 0;
 	uint64		grants;
@@ -246,7 +241,7 @@ on_executor_start(QueryDesc *query, int flags)
 		!(locks_view(query->plannedstmt, RowShareLock) ||
 		  write_call_plan_is_marked(query->plannedstmt)))
 	{
-		start_executor(query, flags);
+		start_executor(query, flags, start);
 		return;
 	}
 
@@ -265,7 +260,7 @@ on_executor_start(QueryDesc *query, int flags)
 		view_snapshot_renew(query);
 	grant_policy_check_plan(query->plannedstmt, grants);
 	PushActiveSnapshot(query->snapshot);
-	start_statement(query, flags, lacks_barrier, grants);
+	start_statement(query, flags, start, lacks_barrier, grants);
 	if (IsolationUsesXactSnapshot() && locks_view(query->plannedstmt, AccessShareLock))
 		view_snapshot_check(query, confirmed);
 	PopActiveSnapshot();
@@ -286,11 +281,10 @@ find_statement(const QueryDesc *query)
 	return NULL;
 }
 
-static void
-on_executor_run(QueryDesc *query, ScanDirection direction, uint64 count EXECUTE_ONCE_PARAMETER)
+void
+view_statement_run(ExecutorRun_hook_type run, QueryDesc *query, ScanDirection direction,
+				   uint64 count EXECUTE_ONCE_PARAMETER)
 {
-	ExecutorRun_hook_type run =
-		prev_executor_run_hook ? prev_executor_run_hook : standard_ExecutorRun;
 	const ViewStatement *statement = find_statement(query);
 	bool		may_commit;
 
@@ -309,27 +303,14 @@ on_executor_run(QueryDesc *query, ScanDirection direction, uint64 count EXECUTE_
 }
 
 /* This completes the CTEs that write. */
-static void
-on_executor_finish(QueryDesc *query)
+void
+view_statement_finish(QueryDesc *query, ExecutorFinish_hook_type finish)
 {
 	bool		is_ours = find_statement(query) != NULL;
 
 	if (is_ours)
 		PushActiveSnapshot(query->snapshot);
-	(prev_executor_finish_hook ? prev_executor_finish_hook : standard_ExecutorFinish) (query);
+	finish(query);
 	if (is_ours)
 		PopActiveSnapshot();
-}
-
-void
-view_statement_init(void)
-{
-	prev_executor_start_hook = ExecutorStart_hook;
-	ExecutorStart_hook = on_executor_start;
-	prev_executor_run_hook = ExecutorRun_hook;
-	ExecutorRun_hook = on_executor_run;
-	prev_executor_finish_hook = ExecutorFinish_hook;
-	ExecutorFinish_hook = on_executor_finish;
-	prev_object_access_hook = object_access_hook;
-	object_access_hook = on_object_access;
 }

@@ -11,6 +11,7 @@
 #define STORE_VIEW_STATEMENT_H
 
 #include "api/row_builder.h"
+#include "base/compat.h"
 #include "commands/trigger.h"
 
 /* Return the plan node that has fired the view's trigger, or NULL for COPY. */
@@ -21,5 +22,14 @@ extern OnConflictAction view_conflict_action(const ModifyTableState *insert);
 /* Evaluate ON CONFLICT DO UPDATE.  Returns false if its condition does not hold. */
 extern bool view_conflict_update(ModifyTableState *insert, Row *existing, Row *excluded,
 								 Row *updated);
+
+/* Take a step of any query, by calling the function that is passed. */
+extern void view_statement_start(QueryDesc *query, int flags, ExecutorStart_hook_type start);
+extern void view_statement_run(ExecutorRun_hook_type run, QueryDesc *query, ScanDirection direction,
+							   uint64 count EXECUTE_ONCE_PARAMETER);
+extern void view_statement_finish(QueryDesc *query, ExecutorFinish_hook_type finish);
+
+/* Note a function that the executor announces while hook_flags.counts_functions is set. */
+extern void view_statement_count_function(Oid function);
 
 #endif							/* STORE_VIEW_STATEMENT_H */

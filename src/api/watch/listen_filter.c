@@ -18,7 +18,6 @@
  */
 #include "api/watch/listen_filter.h"
 
-#include "api/hooks.h"
 #include "ipc/listeners.h"
 #include "ipc/node_status.h"
 #include "port/pg_bswap.h"
@@ -26,12 +25,10 @@
 
 /* Nothing here needs Kerberos' headers. */
 #undef ENABLE_GSS
-#include "libpq/auth.h"
 #include "libpq/libpq.h"
 #include "libpq/pqformat.h"
 #include "tcop/tcopprot.h"
 
-static ClientAuthentication_hook_type prev_ClientAuthentication_hook = NULL;
 static const PQcommMethods *prev_comm_methods = NULL;
 
 static struct
@@ -147,19 +144,4 @@ listen_filter_send(const char *channel, const char *payload)
 	pq_sendstring(&message, payload);
 	(void) prev_comm_methods->putmessage('A', message.data, message.len);
 	pfree(message.data);
-}
-
-static void
-on_connection(Port *port, int status)
-{
-	listeners_exclude_client();
-	if (prev_ClientAuthentication_hook)
-		prev_ClientAuthentication_hook(port, status);
-}
-
-void
-listen_filter_init(void)
-{
-	prev_ClientAuthentication_hook = ClientAuthentication_hook;
-	ClientAuthentication_hook = on_connection;
 }

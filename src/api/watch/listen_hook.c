@@ -25,7 +25,6 @@
 #include "api/watch/listen_hook.h"
 
 #include "access/xact.h"
-#include "api/hooks.h"
 #include "api/kinds.h"
 #include "api/watch/listen_filter.h"
 #include "commands/async.h"
@@ -41,21 +40,9 @@
 #include "nodes/pg_list.h"
 #include "kube/resource.h"
 #include "storage/ipc.h"
-#include "tcop/utility.h"
 #include "utils/builtins.h"
 #include "utils/memutils.h"
 #include "utils/snapmgr.h"
-
-static ProcessUtility_hook_type prev_ProcessUtility;
-
-/* LISTEN or UNLISTEN, of one channel or all. */
-typedef struct ListenAction
-{
-	int			level;			/* of the transaction's nesting */
-	bool		listen;
-	bool		all;
-	Listening	which;
-} ListenAction;
 
 /* Of the current transaction, in TopTransactionContext. */
 static List *actions = NIL;
@@ -486,32 +473,24 @@ unlisten_twin(ListenAction action)
 	add_action(&action);
 }
 
-static void
-process_utility(PlannedStmt *pstmt, const char *queryString, bool readOnlyTree,
-				ProcessUtilityContext context, ParamListInfo params,
-				QueryEnvironment *queryEnv, DestReceiver *dest,
-				QueryCompletion *qc)
+bool
+listen_hook_prepare(PlannedStmt **pstmt, const char *query, ListenAction *action)
 {
-	ListenAction action;
-	bool		has_action = read_action(pstmt->utilityStmt, &action);
+	Node	   *stmt = (*pstmt)->utilityStmt;
 
-	if (IsA(pstmt->utilityStmt, NotifyStmt))
-		check_notify((NotifyStmt *) pstmt->utilityStmt);
-	if (has_action)
-		listen_filter_unfollow(action.all ? NULL : action.which.channel);
-	if (has_action && action.listen)
-		pstmt = prepare_listen(&action.which, pstmt, queryString);
-	prev_ProcessUtility(pstmt, queryString, readOnlyTree, context, params, queryEnv, dest, qc);
-	if (has_action)				/* and has not failed */
-	{
-		add_action(&action);
-		unlisten_twin(action);
-	}
+	if (IsA(stmt, NotifyStmt))
+		check_notify((NotifyStmt *) stmt);
+	if (!read_action(stmt, action))
+		return false;
+	listen_filter_unfollow(action->all ? NULL : action->which.channel);
+	if (action->listen)
+		*pstmt = prepare_listen(&action->which, *pstmt, query);
+	return true;
 }
 
 void
-listen_hook_init(void)
+listen_hook_record(const ListenAction *action)
 {
-	prev_ProcessUtility = ProcessUtility_hook ? ProcessUtility_hook : standard_ProcessUtility;
-	ProcessUtility_hook = process_utility;
+	add_action(action);
+	unlisten_twin(*action);
 }

@@ -21,8 +21,8 @@
 #include "catalog/pg_rewrite.h"
 #include "catalog/pg_type.h"
 #include "base/compat.h"
+#include "base/hook_flags.h"
 #include "base/release.h"
-#include "executor/executor.h"
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"
 #include "nodes/nodeFuncs.h"
@@ -52,15 +52,9 @@ static const struct
 
 StaticAssertDecl(N_DERIVED_POLICIES == 2 * lengthof(tables), "each table has two variants");
 
-static row_security_policy_hook_type prev_permissive_hook = NULL;
-static ExecutorStart_hook_type prev_ExecutorStart_hook = NULL;
-
 /* The owners of the views that read the tables. */
 static List *view_owners = NIL;
 static bool are_view_owners_known = false;
-
-/* Has this session made a plan with such policies? */
-static bool has_plans = false;
 
 /* A plan was perhaps being made while the cached ones were reset, which it then survives. */
 static bool may_have_stale_plans = false;
@@ -355,9 +349,9 @@ end_of_transaction(XactEvent event, void *arg)
 static void
 watch_plans(void)
 {
-	if (has_plans)
+	if (hook_flags.has_grant_plans)
 		return;
-	has_plans = true;
+	hook_flags.has_grant_plans = true;
 	access_call_on_change(reset_plans);
 	RegisterXactCallback(end_of_transaction, NULL);
 	CacheRegisterSyscacheCallback(RELOID, forget_view_owners, (Datum) 0);
@@ -380,14 +374,6 @@ grant_policies_for_query(Relation rel)
 								   grant_policies(rel, lfirst_oid(lc), HISTORY_LIMIT_APPLY));
 	}
 	return policies;
-}
-
-static List *
-add_permissive(CmdType command, Relation rel)
-{
-	List	   *others = prev_permissive_hook ? prev_permissive_hook(command, rel) : NIL;
-
-	return command == CMD_SELECT ? list_concat(others, grant_policies_for_query(rel)) : others;
 }
 
 static bool
@@ -414,8 +400,8 @@ raise_stale_plan(void)
 }
 
 /* A cached plan has been chosen by now, so it is too late to replace it. */
-static void
-check_plan(const PlannedStmt *plan)
+void
+grant_policy_check_start(const PlannedStmt *plan)
 {
 	int64		generation;
 	const RoleAccess *cached = access_cached(GetUserId(), &generation);
@@ -452,21 +438,4 @@ grant_policy_check_plan(const PlannedStmt *plan, uint64 digest)
 			release_owns_schema(get_rel_namespace(entry->relid)))
 			raise_stale_plan();
 	}
-}
-
-static void
-on_executor_start(QueryDesc *query, int flags)
-{
-	if (has_plans)
-		check_plan(query->plannedstmt);
-	prev_ExecutorStart_hook(query, flags);
-}
-
-void
-grant_policy_init(void)
-{
-	prev_permissive_hook = row_security_policy_hook_permissive;
-	row_security_policy_hook_permissive = add_permissive;
-	prev_ExecutorStart_hook = ExecutorStart_hook ? ExecutorStart_hook : standard_ExecutorStart;
-	ExecutorStart_hook = on_executor_start;
 }

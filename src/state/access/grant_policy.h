@@ -48,7 +48,7 @@ extern List *grant_policies_for_query(Relation rel);
 extern uint64 grant_policy_digest(void);
 extern void grant_policy_check_plan(const PlannedStmt *plan, uint64 digest);
 
-/* Install the hooks; called when the library is loaded. */
-extern void grant_policy_init(void);
+/* Call this before each statement once hook_flags.has_grant_plans is set.  It can raise 40001. */
+extern void grant_policy_check_start(const PlannedStmt *plan);
 
 #endif							/* STORE_GRANT_POLICY_H */

@@ -89,10 +89,10 @@ extern bool policy_may_read_all_events(bool lasting);
 /* Tell whether it may read store.events, and the previous state of each event that it sees. */
 extern bool policy_states_follow_events(void);
 
-/*
- * Let the policies of store.events hold for store.states, too (states_policy.c); called
- * when the library is loaded.
- */
+/* Return the policies that a table borrows, as store.states does from store.events. */
+extern List *states_policies(CmdType command, Relation rel, bool permissive);
+
+/* Called when the library is loaded. */
 extern void states_policy_init(void);
 
 #endif							/* STORE_ROW_POLICY_H */

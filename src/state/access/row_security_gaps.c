@@ -30,8 +30,6 @@
 /* The report ends after about this many bytes of names. */
 #define MAX_REPORT_BYTES	500
 
-static set_rel_pathlist_hook_type prev_set_rel_pathlist_hook = NULL;
-
 /* Return the table of the store that owns a TOAST table, or InvalidOid. */
 static Oid
 store_table_of_toast(Oid toast)
@@ -50,30 +48,17 @@ store_table_of_toast(Oid toast)
  * A TOAST table shows no rows to a role that is subject to row security on its table.
  * Detoasting does not use the planner, so it is not affected.
  */
-static void
-hide_toast(PlannerInfo *root, RelOptInfo *rel, Index index, RangeTblEntry *entry)
+void
+row_security_gaps_hide_toast(PlannerInfo *root, RelOptInfo *rel, Oid toast)
 {
-	Oid			table;
+	Oid			table = store_table_of_toast(toast);
 
-	if (prev_set_rel_pathlist_hook)
-		prev_set_rel_pathlist_hook(root, rel, index, entry);
-
-	if (entry->rtekind != RTE_RELATION || entry->relkind != RELKIND_TOASTVALUE)
-		return;
-	table = store_table_of_toast(entry->relid);
 	if (!OidIsValid(table))
 		return;
 
 	root->glob->dependsOnRole = true;
 	if (check_enable_rls(table, InvalidOid, true) == RLS_ENABLED)
 		mark_dummy_rel(rel);
-}
-
-void
-row_security_gaps_init(void)
-{
-	prev_set_rel_pathlist_hook = set_rel_pathlist_hook;
-	set_rel_pathlist_hook = hide_toast;
 }
 
 /* Return a role and its direct and indirect members. */

@@ -15,8 +15,10 @@
 
 #include "base/store.h"
 #include "base/problem.h"
+#include "nodes/pathnodes.h"
 
-extern void row_security_gaps_init(void);
+/* Call this when the planner has made the paths of a TOAST table. */
+extern void row_security_gaps_hide_toast(PlannerInfo *root, RelOptInfo *rel, Oid toast);
 
 /* Return a problem that names those roles, or NULL.  Requires a transaction. */
 extern Problem *row_security_gaps_report(void);

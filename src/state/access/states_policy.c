@@ -32,9 +32,6 @@
 #include "utils/rel.h"
 #include "utils/syscache.h"
 
-static row_security_policy_hook_type prev_permissive_hook = NULL;
-static row_security_policy_hook_type prev_restrictive_hook = NULL;
-
 static const struct
 {
 	const char *table;
@@ -84,8 +81,8 @@ policy_of_states(const RowSecurityPolicy *policy, const AttrMap *map)
 }
 
 /* Return what the server is to add to the policies of a relation. */
-static List *
-policies_of_states(CmdType command, Relation rel, bool permissive)
+List *
+states_policies(CmdType command, Relation rel, bool permissive)
 {
 	List	   *policies = NIL;
 	List	   *policies_of_events;
@@ -117,22 +114,6 @@ policies_of_states(CmdType command, Relation rel, bool permissive)
 	return policies;
 }
 
-static List *
-add_permissive(CmdType command, Relation rel)
-{
-	List	   *others = prev_permissive_hook ? prev_permissive_hook(command, rel) : NIL;
-
-	return list_concat(others, policies_of_states(command, rel, true));
-}
-
-static List *
-add_restrictive(CmdType command, Relation rel)
-{
-	List	   *others = prev_restrictive_hook ? prev_restrictive_hook(command, rel) : NIL;
-
-	return list_concat(others, policies_of_states(command, rel, false));
-}
-
 /* Make plans anew when a role belongs to others than before.  Old minor releases do not. */
 static void
 forget_plans(Datum arg, int cache, uint32 hash)
@@ -144,8 +125,4 @@ void
 states_policy_init(void)
 {
 	CacheRegisterSyscacheCallback(AUTHMEMMEMROLE, forget_plans, (Datum) 0);
-	prev_permissive_hook = row_security_policy_hook_permissive;
-	row_security_policy_hook_permissive = add_permissive;
-	prev_restrictive_hook = row_security_policy_hook_restrictive;
-	row_security_policy_hook_restrictive = add_restrictive;
 }

@@ -26,7 +26,7 @@
 #include "ipc/damage.h"
 #include "miscadmin.h"
 #include "nodes/nodeFuncs.h"
-#include "optimizer/plancat.h"
+#include "nodes/pathnodes.h"
 #include "storage/bufmgr.h"
 #include "state/integrity/index_check.h"
 #include "state/table/table_shape.h"
@@ -45,9 +45,6 @@ static List *attached_tables = NIL;
 static uint64 n_invalidations = 0;
 
 static ExecProcNodeMtd bitmap_heap_scan = NULL;
-
-static ExecutorStart_hook_type prev_ExecutorStart = NULL;
-static get_relation_info_hook_type prev_get_relation_info = NULL;
 
 static bool
 is_toast(IndexScanDesc scan)
@@ -387,41 +384,30 @@ attach_to_plan(PlanState *node, void *context)
 	return planstate_tree_walker(node, attach_to_plan, context);
 }
 
-static void
-on_executor_start(QueryDesc *query, int flags)
+void
+checked_scan_attach_plan(PlanState *plan)
 {
-	(prev_ExecutorStart ? prev_ExecutorStart : standard_ExecutorStart) (query, flags);
-	(void) attach_to_plan(query->planstate, NULL);
+	(void) attach_to_plan(plan, NULL);
 }
 
-/* The planner scans an index for the smallest and the largest value. */
-static void
-on_relation_info(PlannerInfo *root, Oid oid, bool is_parent, RelOptInfo *rel)
+void
+checked_scan_attach_indexes(Oid relation, List *indexes)
 {
-	if (rel->indexlist != NIL && release_installed() != RELEASE_NONE)
+	Relation	table = RelationIdGetRelation(relation);
+
+	foreach_ptr(IndexOptInfo, info, shape_is_installed(table) ? indexes : NIL)
 	{
-		Relation	table = RelationIdGetRelation(oid);
+		Relation	index = RelationIdGetRelation(info->indexoid);
 
-		foreach_ptr(IndexOptInfo, info, shape_is_installed(table) ? rel->indexlist : NIL)
-		{
-			Relation	index = RelationIdGetRelation(info->indexoid);
-
-			attach_if_checked(index);
-			if (index != NULL)
-				RelationClose(index);
-		}
-		RelationClose(table);
+		attach_if_checked(index);
+		if (index != NULL)
+			RelationClose(index);
 	}
-	if (prev_get_relation_info)
-		prev_get_relation_info(root, oid, is_parent, rel);
+	RelationClose(table);
 }
 
 void
 checked_scan_init(void)
 {
 	CacheRegisterRelcacheCallback(note_invalidation, (Datum) 0);
-	prev_ExecutorStart = ExecutorStart_hook;
-	ExecutorStart_hook = on_executor_start;
-	prev_get_relation_info = get_relation_info_hook;
-	get_relation_info_hook = on_relation_info;
 }

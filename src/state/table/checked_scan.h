@@ -24,6 +24,7 @@
 
 #include "access/genam.h"
 #include "executor/tuptable.h"
+#include "nodes/execnodes.h"
 
 /* Use these in place of index_beginscan(), index_getnext_slot() and index_fetch_heap(). */
 extern IndexScanDesc checked_scan_begin(Relation table, Relation index, Snapshot snapshot,
@@ -33,6 +34,12 @@ extern bool checked_scan_fetch(IndexScanDesc scan, TupleTableSlot *slot);
 
 /* Check the scans that fetch this table's TOAST values, until the next invalidation. */
 extern void checked_scan_attach_toast(Relation table);
+
+/* Check the scans of a plan that the executor has started. */
+extern void checked_scan_attach_plan(PlanState *plan);
+
+/* Check the planner's scans of these IndexOptInfos for the smallest and the largest value. */
+extern void checked_scan_attach_indexes(Oid relation, List *indexes);
 
 /* Have queries use indexes wherever they can, until the GUC nest level ends. */
 extern void checked_scan_avoid_seqscan(void);
