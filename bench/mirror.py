@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any
 
 import grpc
-import psycopg2
+import psycopg
 from storectl.database import Session
 from storectl.errors import CommandError
 from storectl.etcd.client import Etcd
@@ -45,7 +45,7 @@ def until(condition: Callable[[], Any]) -> Any:
         try:
             if result := condition():
                 return result
-        except (CommandError, psycopg2.Error) as error:
+        except (CommandError, psycopg.Error) as error:
             problem = error
         time.sleep(0.2)
     sys.exit(f"timed out: {problem}\n{Path('storectl.log').read_text()}")

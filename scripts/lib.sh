@@ -92,6 +92,7 @@ missing_packages()
 	command -v gcc >/dev/null && command -v make >/dev/null || say build-essential
 	perl -MIPC::Run -e 1 2>/dev/null || say libipc-run-perl
 	command -v prove >/dev/null || say perl
+	/usr/bin/python3 -c 'import psycopg' 2>/dev/null || say python3-psycopg
 	/usr/bin/python3 -c 'import psycopg2' 2>/dev/null || say python3-psycopg2
 	/usr/bin/python3 -c 'import grpc' 2>/dev/null || say python3-grpcio
 	/usr/bin/python3 -c 'import google.protobuf' 2>/dev/null || say python3-protobuf

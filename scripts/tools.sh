@@ -311,7 +311,7 @@ borrow_test_packages()
 
 	set -- "postgresql-$(major_version "$PG_CONFIG")-repack" etcd-client libnss-wrapper \
 		pgbouncer prometheus prometheus-postgres-exporter \
-		python3-{asgiref,django,greenlet,psycopg,sqlalchemy,sqlparse,typing-extensions,tz}
+		python3-{asgiref,django,greenlet,sqlalchemy,sqlparse,typing-extensions,tz}
 	name=borrowed/$(checksum <<<"$*")
 	cached "$name" unpack_test_packages "$@" && ln -sfn "$STORE_CACHE/$name" "$WORKSHOP/borrowed"
 }

@@ -33,7 +33,7 @@ update_storectl_constraints()
 	set -euo pipefail
 	scratch=$(mktemp -d)
 	trap 'rm -rf "$scratch"' EXIT
-	grep -oP '"\K[\w-]+(?=>=)' contrib/storectl/pyproject.toml >"$scratch/names"
+	grep -oP '"\K[][\w-]+(?=>=)' contrib/storectl/pyproject.toml >"$scratch/names"
 	create_venv "$scratch"
 	"$scratch/bin/pip" install -q --no-compile --only-binary :all: --upgrade \
 		-r "$scratch/names" pip pipx

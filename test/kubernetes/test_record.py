@@ -10,7 +10,7 @@ import unittest
 from pathlib import Path
 from unittest.mock import patch
 
-import psycopg2
+import psycopg
 import yaml
 from real_cluster import CHART, Cluster, run, storectl, until
 
@@ -242,7 +242,7 @@ class Recording(unittest.TestCase):
     def test_a_hint_without_any_recording(self):
         for words in ["history"], ["undo", "5"], ["undelete", "cm/a"], ["history", "--dsn=port=1"]:
             with (
-                patch("psycopg2.connect", side_effect=psycopg2.OperationalError("refused")),
+                patch("psycopg.connect", side_effect=psycopg2.OperationalError("refused")),
                 patch("sys.argv", ["storectl", *words]),
                 patch("sys.stderr", io.StringIO()) as errors,
             ):
@@ -253,7 +253,7 @@ class Recording(unittest.TestCase):
         """Any user could take the name of an abstract socket while the store is stopped."""
         with patch.object(local_store, "pwd") as users:
             users.getpwuid.return_value.pw_name = "somebody"
-            with self.assertRaisesRegex(psycopg2.OperationalError, "requirepeer"):
+            with self.assertRaisesRegex(psycopg.OperationalError, "requirepeer"):
                 local_store.start(settings.home())
 
     def test_root_and_damaged_settings(self):

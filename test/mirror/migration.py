@@ -4,7 +4,7 @@ import unittest
 from base64 import b64encode
 from pathlib import Path
 
-import psycopg2
+import psycopg
 from harness import MirrorCase, until
 from sources import Simulation
 from storectl.database import Session
@@ -69,7 +69,7 @@ class Migration(MirrorCase):
         self.session.rows(PUT_RESOURCE, "later")
         self.session.rows("SELECT store.compact(store.barrier())")
         query = "SELECT * FROM store_internal.etcd_changes(%s, %s, NULL, 0, NULL)"
-        with self.assertRaisesRegex(psycopg2.Error, "compacted"):
+        with self.assertRaisesRegex(psycopg.Error, "compacted"):
             self.session.rows(query, watched, self.prefix + b"d")
 
     def test_all_keys_beyond_the_limits_are_listed(self):

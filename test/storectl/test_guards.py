@@ -8,7 +8,7 @@ from contextlib import nullcontext, suppress
 from pathlib import Path
 from unittest.mock import MagicMock, Mock, call, patch
 
-import psycopg2
+import psycopg
 
 from storectl import integrity
 from storectl.backup.snapshot_file import SnapshotFile
@@ -197,7 +197,7 @@ class Guards(unittest.TestCase):
             pass
 
     def test_only_a_failure_of_the_member_is_repeated(self):
-        lost = psycopg2.OperationalError("server closed the connection")
+        lost = psycopg.OperationalError("server closed the connection")
         for error, attempts in (lost, 2), (CommandError("refused"), 1):
             work = Mock(side_effect=error)
             with members(Mock(), Mock()), patch.object(integrity, "warn"):
@@ -205,7 +205,7 @@ class Guards(unittest.TestCase):
             self.assertEqual(work.call_count, attempts)
 
     def test_announced_address_cannot_weaken_tls(self):
-        with patch("psycopg2.connect") as connect, patch.object(Session, "has_extension"):
+        with patch("psycopg.connect") as connect, patch.object(Session, "has_extension"):
             Session({"sslmode": "verify-full"}).to_address("host=b sslmode=disable")
         options = connect.call_args.kwargs
         self.assertEqual((options["host"], options["sslmode"]), ("b", "verify-full"))

@@ -88,10 +88,10 @@ class Options(unittest.TestCase):
         self.assertEqual((done.returncode, done.stderr), (Exit.OK, ""))
 
     def test_missing_library(self):
-        done = storectl("--version", before="sys.modules['psycopg2'] = None")
+        done = storectl("--version", before="sys.modules['psycopg'] = None")
         self.assertEqual(done.returncode, Exit.FAILED)
         is_debian = sys.prefix == sys.base_prefix
-        self.assertIn("python3-psycopg2" if is_debian else "install psycopg2-binary", done.stderr)
+        self.assertIn("python3-psycopg" if is_debian else "install 'psycopg[binary]'", done.stderr)
 
 
 class Verbose(unittest.TestCase):
@@ -147,9 +147,9 @@ verify.run = run
     def test_statements(self):
         log = self.log_of("""
             from unittest.mock import patch
-            from psycopg2.sql import Literal
+            from psycopg.sql import Literal
             from storectl.database import Session
-            with patch("psycopg2.connect"):
+            with patch("psycopg.connect"):
                 session = Session({}, bare=True)
             session.rows("SELECT length(%s)", secret)
             session.rows(Literal(secret))

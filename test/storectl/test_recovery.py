@@ -12,7 +12,7 @@ from pathlib import Path
 from unittest.mock import ANY, MagicMock, Mock, patch
 from uuid import UUID
 
-import psycopg2
+import psycopg
 
 from storectl import integrity
 from storectl.backup import backup_files
@@ -615,7 +615,7 @@ class Waiting(unittest.TestCase):
         self.assertRaisesRegex(OSError, "down", inventory.unsettled, survey)
 
     def test_server_that_has_just_started_is_reached(self):
-        session = Mock(side_effect=[psycopg2.OperationalError(), "the session"])
+        session = Mock(side_effect=[psycopg.OperationalError(), "the session"])
         with patch.multiple(discovery, Session=session, find_cause=lambda *_: Cause.LOGIN_REFUSED):
             self.assertEqual(Discovery({}, 60, False, None).connect(Probe({})), "the session")
 
@@ -676,7 +676,7 @@ class Waiting(unittest.TestCase):
 class Neighbors(unittest.TestCase):
     def test_failed_comparison_of_grants(self):
         lost, differing = MagicMock(), MagicMock()
-        lost.rows.side_effect = psycopg2.OperationalError("connection lost")
+        lost.rows.side_effect = psycopg.OperationalError("connection lost")
         differing.rows.return_value = [{"name": "app", "value": "read"}]
         with patch.object(access, "warn") as warn, patch.object(access, "state_of"):
             access.warn_of_drift(MagicMock(), [lost, differing])

@@ -9,7 +9,7 @@ LIBRARIES = {
     "cryptography": ("cryptography", "python3-cryptography"),
     "google": ("protobuf", "python3-protobuf"),
     "grpc": ("grpcio", "python3-grpcio"),
-    "psycopg2": ("psycopg2-binary", "python3-psycopg2"),
+    "psycopg": ("psycopg[binary]", "python3-psycopg"),
     "socks": ("PySocks", "python3-socks"),
     "urllib3": ("urllib3", "python3-urllib3"),
     "yaml": ("PyYAML", "python3-yaml"),
@@ -20,7 +20,8 @@ def install_hint(module: str) -> str:
     if Path(sys.prefix, "pipx_metadata.json").exists():
         return 'Run "pipx reinstall storectl".'
     if sys.prefix != sys.base_prefix or any(Path(__file__).parents[1].glob("storectl-*.dist-info")):
-        return f'Run "{shlex.quote(sys.executable)} -m pip install {LIBRARIES[module][0]}".'
+        command = shlex.join([sys.executable, "-m", "pip", "install", LIBRARIES[module][0]])
+        return f'Run "{command}".'
     return f"Install the packages {' '.join(debian for _, debian in LIBRARIES.values())}."
 
 

@@ -17,13 +17,9 @@ from argparse import (
 )
 from pathlib import Path
 
-import psycopg2
-from psycopg2.errorcodes import (
-    DATETIME_FIELD_OVERFLOW,
-    INSUFFICIENT_PRIVILEGE,
-    INVALID_DATETIME_FORMAT,
-)
-from psycopg2.extensions import parse_dsn
+import psycopg
+from psycopg.conninfo import conninfo_to_dict
+from psycopg.errors import DatetimeFieldOverflow, InsufficientPrivilege, InvalidDatetimeFormat
 
 from storectl import VERSION, arguments, commands, verbose
 from storectl.database import describe, is_unavailable
@@ -99,8 +95,8 @@ def fail(options: Namespace, message: str, hint: str | None, code: Exit) -> Exit
 def check_dsn(dsn: str) -> None:
     """libpq quotes the part that it cannot parse, which may be the password."""
     try:
-        parse_dsn(dsn)
-    except psycopg2.ProgrammingError:
+        conninfo_to_dict(dsn)
+    except psycopg.ProgrammingError:
         if "password" not in dsn and "@" not in dsn:
             raise
         hint = "Quote a password with spaces. In a URI, percent-encode its special characters."
@@ -126,12 +122,12 @@ def main() -> int:
         return int(options.run(options))
     except CommandError as error:
         return fail(options, str(error), error.hint, error.code)
-    except psycopg2.Error as error:
+    except psycopg.Error as error:
         code = Exit.UNAVAILABLE if is_unavailable(error) else Exit.FAILED
-        if error.pgcode in (INVALID_DATETIME_FORMAT, DATETIME_FIELD_OVERFLOW):
+        if isinstance(error, InvalidDatetimeFormat | DatetimeFieldOverflow):
             code = Exit.USAGE  # the server reads the times of the command line
-        fallback = GRANT_HINT if error.pgcode == INSUFFICIENT_PRIVILEGE else None
-        if code is Exit.UNAVAILABLE and error.pgcode is None:
+        fallback = GRANT_HINT if isinstance(error, InsufficientPrivilege) else None
+        if code is Exit.UNAVAILABLE and error.sqlstate is None:
             fallback = getattr(options, "connection_hint", None)
         return fail(options, describe(error), error.diag.message_hint or fallback, code)
     except BrokenPipeError:

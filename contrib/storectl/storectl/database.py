@@ -3,22 +3,24 @@
 import logging
 import os
 from argparse import Namespace
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
-import psycopg2
-import psycopg2.errors
-from psycopg2.extensions import parse_dsn
+import psycopg
+from psycopg.conninfo import conninfo_to_dict
 
+from storectl.adaptation import ADAPTERS
 from storectl.bundle import Bundle
 from storectl.errors import CommandError, Exit
 from storectl.output import progress, warn
 
 log = logging.getLogger(__name__)
+# psycopg warns when it cannot roll back on a lost connection, which the command reports itself.
+logging.getLogger("psycopg").addHandler(logging.NullHandler())
 
 Row = dict[str, Any]
 
@@ -29,7 +31,8 @@ LOGGED_OPTIONS = (*ADDRESS_OPTIONS, "user", "service")
 # A database's owner chooses the defaults of these settings, also for a superuser's session.
 SETTINGS = """
     SET search_path = pg_catalog, pg_temp; SET quote_all_identifiers = off;
-    SET transform_null_equals = off;
+    SET transform_null_equals = off; SET standard_conforming_strings = on;
+    SET DateStyle = ISO; SET IntervalStyle = postgres;
     SELECT set_config('role', 'none', false) FROM pg_db_role_setting, pg_database AS d
     WHERE (setrole, setdatabase, datname) = (0, d.oid, current_database())
         AND 'role=' || current_setting('role') = ANY (setconfig);
@@ -39,7 +42,7 @@ SETTINGS = """
 """
 
 
-class NoStoreError(psycopg2.OperationalError):  # type: ignore[misc]
+class NoStoreError(psycopg.OperationalError):  # type: ignore[misc]
     """The server responds, but lacks the extension."""
 
     @classmethod
@@ -57,7 +60,7 @@ class Login:
 
     @classmethod
     def of(cls, options: Namespace) -> "Login":
-        given = parse_dsn(options.dsn)
+        given = conninfo_to_dict(options.dsn)
         if options.certs:
             return cls.certified(Bundle.load(options.certs), **given)
         if not ("service" in given or os.environ.keys() & {"PGDATABASE", "PGSERVICE"}):
@@ -80,7 +83,7 @@ class Login:
 
 def address_options(conninfo: str) -> dict[str, str]:
     """A member announces its address.  It has no say in how we authenticate it."""
-    address = parse_dsn(conninfo)
+    address = conninfo_to_dict(conninfo)
     return {key: value for key, value in address.items() if key in ADDRESS_OPTIONS}
 
 
@@ -95,9 +98,39 @@ def split_hosts(given: dict[str, str]) -> Iterator[dict[str, str]]:
         yield given | {key: values[i % len(values)] for key, values in lists.items()}
 
 
+def open_connection(parameters: dict[str, str]) -> Any:
+    """Connect to the first host that responds.  psycopg 3.1 itself gives up at a silent one."""
+    if not parameters["connect_timeout"].strip().removeprefix("-").isdecimal():
+        raise CommandError("connect_timeout must be a whole number of seconds", code=Exit.USAGE)
+    failures = []
+    is_ordered = not (
+        parameters.get("target_session_attrs") == "prefer-standby"
+        or parameters.get("load_balance_hosts") == "random"
+    )
+    for each in split_hosts(parameters) if is_ordered else [parameters]:
+        try:
+            return psycopg.connect(
+                **each,
+                autocommit=True,
+                context=ADAPTERS,
+                # Arguments are quoted here, so they work in utility statements and in strings of
+                # several statements.  Nothing is prepared, which a pooler would not keep.
+                cursor_factory=psycopg.ClientCursor,
+                prepare_threshold=None,
+            )
+        except psycopg.errors.ConnectionTimeout:
+            address = " ".join(f"{key}={each[key]}" for key in HOST_OPTIONS if each.get(key))
+            failures.append(f"connection to {address or 'the server'} failed: timeout expired")
+        except psycopg.OperationalError as error:
+            # psycopg 3.1 cuts the server's address out of libpq's message.
+            original = error.pgconn.error_message if error.pgconn else b""
+            failures.append(original.decode(errors="replace") or str(error))
+    raise psycopg.OperationalError("\n".join(failures))
+
+
 def describe(error: Exception) -> str:
     """Return the message of an error, with the server's DETAIL if there is one."""
-    if isinstance(error, psycopg2.Error):
+    if isinstance(error, psycopg.Error):
         parts = (error.diag.message_primary, error.diag.message_detail)
         return ": ".join(filter(None, parts)) or " ".join(str(error).split())
     if isinstance(error, OSError) and error.filename:
@@ -107,20 +140,23 @@ def describe(error: Exception) -> str:
 
 def is_unavailable(error: Exception) -> bool:
     """Tell whether the cause is the connection or the cluster, rather than the request."""
-    if not isinstance(error, psycopg2.Error):
+    if not isinstance(error, psycopg.Error):
         return False
-    if error.pgcode is None:
+    if error.sqlstate is None:
         # A connection that is lost during COPY or COMMIT raises the base class.
-        lost = (psycopg2.OperationalError, psycopg2.InterfaceError, psycopg2.DatabaseError)
+        lost = (psycopg.OperationalError, psycopg.InterfaceError, psycopg.DatabaseError)
         return type(error) in lost
-    return bool(error.pgcode.startswith(("08", "57P", "RS5")))
+    return bool(error.sqlstate.startswith(("08", "57P", "RS5")))
 
 
-class NoticePrinter:
-    """Stands in for the list to which psycopg2 appends the server's notices."""
-
-    def append(self, notice: str) -> None:
-        progress(notice.rstrip())
+def notice_text(notice: psycopg.errors.Diagnostic) -> str:
+    """Format a notice of the server as psql does."""
+    parts = (
+        (notice.severity, notice.message_primary),
+        ("DETAIL", notice.message_detail),
+        ("HINT", notice.message_hint),
+    )
+    return "\n".join(f"{label}:  {text}" for label, text in parts if text)
 
 
 class Session:
@@ -134,26 +170,27 @@ class Session:
         self.parameters = dict(parameters)
         self.preamble = ""  # SET LOCAL commands, which a pooler cannot pass on to other clients
         self.is_confidential = False
+        self.notice_handler: Callable[[psycopg.errors.Diagnostic], None] | None = None
         defaults = {
             "fallback_application_name": "storectl",
             "connect_timeout": os.environ.get("PGCONNECT_TIMEOUT", "10"),
             "keepalives_idle": "10",
             "keepalives_interval": "5",
         }
-        keywords: dict[str, Any] = {**defaults, **parameters, "client_encoding": "UTF8"}
         shown = (f"{key}={parameters[key]}" for key in LOGGED_OPTIONS if key in parameters)
         log.debug("connecting to %s", " ".join(shown))
-        self.connection: Any = psycopg2.connect(**keywords)
-        if self.connection.get_parameter_status("standard_conforming_strings") != "on":
-            # psycopg2 chooses its quoting when it connects, and poolers refuse startup options.
-            options = f"{self.connection.info.options} -c standard_conforming_strings=on"
-            self.connection.close()
-            self.connection = psycopg2.connect(**keywords | {"options": options})
-        self.connection.autocommit = True
-        self.connection.notices = NoticePrinter()
+        self.connection = open_connection({**defaults, **parameters, "client_encoding": "UTF8"})
+        self.show_notices_with(progress)
         self.rows(SETTINGS)
         if not (bare or self.has_extension()):
             raise NoStoreError.of(self)
+
+    def show_notices_with(self, show: Callable[[str], None]) -> None:
+        # The handler must not refer to the session, whose connection closes with its last use.
+        if self.notice_handler:
+            self.connection.remove_notice_handler(self.notice_handler)
+        self.notice_handler = lambda notice: show(notice_text(notice))
+        self.connection.add_notice_handler(self.notice_handler)
 
     def rows(self, query: object, *arguments: object) -> list[Row]:
         return self.named_rows(query, arguments)
@@ -166,8 +203,11 @@ class Session:
             log.debug("%s", " ".join(query.split()))
         with self.connection.cursor() as cursor:
             cursor.execute(f"{self.preamble}{query}" if self.preamble else query, arguments or None)
+            while cursor.nextset():  # the result is that of the last statement
+                pass
             names = [column.name for column in cursor.description or ()]
-            return [dict(zip(names, row, strict=True)) for row in cursor] if names else []
+            rows = cursor.fetchall() if names else []
+        return [dict(zip(names, row, strict=True)) for row in rows]
 
     def value(self, query: object, *arguments: object) -> Any:
         """Return the first column of the first row, or None."""
@@ -185,7 +225,7 @@ class Session:
                     seconds += 5
                     progress(f"{activity} ({seconds} s)")
             except KeyboardInterrupt:
-                with suppress(psycopg2.Error):
+                with suppress(psycopg.Error):
                     self.connection.cancel()
                 raise
             return future.result()
@@ -193,7 +233,7 @@ class Session:
     @contextmanager
     def transaction(self) -> Iterator[None]:
         """A transaction without notices, whose statements may hold verifiers and are not logged."""
-        with self.connection:
+        with self.connection.transaction():
             self.rows("SET LOCAL client_min_messages = warning")
             # Other roles may not change these settings, and cannot copy roles either.
             if self.is_superuser():
@@ -208,13 +248,13 @@ class Session:
                 self.is_confidential = False
 
     def is_superuser(self) -> bool:
-        return bool(self.connection.get_parameter_status("is_superuser") == "on")
+        return bool(self.connection.info.parameter_status("is_superuser") == "on")
 
     def peer_login(self) -> dict[str, str] | None:
         """A login through the Unix socket is valid on no other member, but the peer role's is."""
         is_local = self.connection.info.host.startswith(("/", "@"))
         if is_local and self.is_superuser():
-            return dict(parse_dsn(self.value("SHOW store.peer_options")))
+            return dict(conninfo_to_dict(self.value("SHOW store.peer_options")))
         return None
 
     def version(self) -> str | None:
@@ -242,7 +282,7 @@ class Session:
             cluster_id: str | None = self.value(
                 "SELECT cluster_id FROM store.status WHERE state <> 'unjoined'"
             )
-        except psycopg2.errors.InsufficientPrivilege:
+        except psycopg.errors.InsufficientPrivilege:
             return None
         return cluster_id
 
@@ -267,9 +307,9 @@ class Session:
         """Tell whether the node is a member that can reach a majority."""
         try:
             self.rows("SELECT store.barrier()")
-        except psycopg2.Error as error:
+        except psycopg.Error as error:
             # A role without the privilege cannot tell, and must try its request.
-            return bool(error.pgcode == "42501")
+            return bool(error.sqlstate == "42501")
         return True
 
 
@@ -305,7 +345,7 @@ def choose_members(
         try:
             session = Session(bundle.address(member) | dict(given))
             cluster_id = session.cluster_id()
-        except psycopg2.OperationalError as error:
+        except psycopg.OperationalError as error:
             failures.append(f"\n{member.name}: {describe(error)}")
             continue
         is_right = cluster_id is not None and bundle.accepts(cluster_id)
@@ -338,7 +378,7 @@ def named_servers(given: dict[str, str]) -> Iterator[Session]:
     yield first
     hosts = list(split_hosts(given))
     for parameters in hosts if len(hosts) > 1 else []:
-        with suppress(psycopg2.OperationalError):
+        with suppress(psycopg.OperationalError):
             session = Session(parameters)
             if (session.connection.info.host, session.connection.info.port) != chosen:
                 yield session

@@ -17,7 +17,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import TypeVar
 
-import psycopg2
+import psycopg
 
 from storectl.database import Session, connections, describe, is_unavailable
 from storectl.errors import Exit, MemberError
@@ -93,8 +93,8 @@ def checked(session: Session, parts: Sequence[str]) -> Iterator[None]:
 
 def concerns_member(error: Exception) -> bool:
     """Tell whether another member may succeed."""
-    if isinstance(error, psycopg2.Error):
-        return is_unavailable(error) or (error.pgcode or "").startswith(MEMBER_SQLSTATES)
+    if isinstance(error, psycopg.Error):
+        return is_unavailable(error) or (error.sqlstate or "").startswith(MEMBER_SQLSTATES)
     return isinstance(error, MemberError)
 
 
@@ -105,7 +105,7 @@ def on_any_member(options: Namespace, work: Callable[[Session], Result]) -> Resu
     while True:
         try:
             return work(session)
-        except (MemberError, psycopg2.Error) as error:
+        except (MemberError, psycopg.Error) as error:
             if not concerns_member(error):
                 raise
             session.connection.close()  # its locks would delay the repair

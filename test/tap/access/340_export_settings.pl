@@ -34,10 +34,10 @@ my ($statements, $undo) = map { export($_) } qw(statement undo);
 local $ENV{PYTHONPATH} = "$ENV{TESTDIR}/contrib/storectl";
 my (undef, $own, $err) = capture('/usr/bin/python3', '-Bc', <<'PYTHON', $node->connstr('postgres'));
 import sys
-from psycopg2.extensions import parse_dsn
+from psycopg.conninfo import conninfo_to_dict
 from storectl.cluster import access
 from storectl import database
-rows = database.Session(parse_dsn(sys.argv[1])).rows(access.SETTINGS)
+rows = database.Session(conninfo_to_dict(sys.argv[1])).rows(access.SETTINGS)
 print(*(row[column] + ";" for column in ("statement", "undo") for row in rows), sep="\n")
 PYTHON
 is("$own$err", "$statements\n$undo\n", 'storectl builds the same statements');

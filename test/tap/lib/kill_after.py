@@ -3,7 +3,6 @@
 Usage: kill_after.py PATTERN ARGUMENT...
 """
 
-import functools
 import os
 import re
 import runpy
@@ -11,18 +10,18 @@ import shutil
 import signal
 import sys
 
-import psycopg2.extensions
+import psycopg
 
-PATTERN = re.compile(sys.argv[1].encode())
+PATTERN = re.compile(sys.argv[1])
 
 
-class Cursor(psycopg2.extensions.cursor):
+class Cursor(psycopg.ClientCursor):
     def execute(self, query: object, arguments: object = None) -> None:
         super().execute(query, arguments)
-        if PATTERN.search(self.query):
+        if PATTERN.search(self.mogrify(query, arguments)):
             os.kill(os.getpid(), signal.SIGKILL)
 
 
-psycopg2.connect = functools.partial(psycopg2.connect, cursor_factory=Cursor)
+psycopg.ClientCursor = Cursor
 sys.argv[:2] = [str(shutil.which("storectl"))]
 runpy.run_path(sys.argv[0], run_name="__main__")

@@ -138,7 +138,7 @@ for my $way (qw(wheel git))
 		"$way: the log has no secret");
 }
 
-rmtree(glob "$home/pipx/venvs/storectl/lib/*/site-packages/psycopg2");
+rmtree(glob "$home/pipx/venvs/storectl/lib/*/site-packages/psycopg");
 like((on_laptop('git', qw(storectl status)))[2], qr/hint: .*pipx reinstall/, 'a hint for pipx');
 InitCluster::crash(@names);
 

@@ -9,7 +9,7 @@ import re
 from collections import defaultdict
 from dataclasses import dataclass, field
 
-from psycopg2.sql import SQL, Identifier
+from psycopg.sql import SQL, Identifier
 
 from storectl.access import local, replicated
 from storectl.access.scope import OF_KEYS, Grant
@@ -206,7 +206,7 @@ class Plan:
                 revoke_local(session, self.held[name])
 
     def check_applied(self, name: str, session: Session) -> None:
-        query = "SELECT message FROM store.problems WHERE code = %s AND objects && %s"
+        query = "SELECT message FROM store.problems WHERE code = %s AND objects && %s::text[]"
         roles = [grant.role for grant in self.agreed]
         if roles and (message := session.value(query, "role_not_applied", roles)):
             raise CommandError(f"{name}: {message}", "The local grants were kept. Repeat this.")

@@ -1,8 +1,8 @@
 """Grants that each member keeps in its own catalogs; see sql/schema/grants.sql."""
 
-import psycopg2
-from psycopg2.errorcodes import UNDEFINED_OBJECT
-from psycopg2.sql import SQL, Identifier, Literal
+import psycopg
+from psycopg.errors import UndefinedObject
+from psycopg.sql import SQL, Identifier, Literal
 
 from storectl.bundle import CERTIFICATE_GROUP, PASSWORD_GROUP
 from storectl.database import Session, describe
@@ -127,8 +127,8 @@ def change(
                 session.rows(query, role, *scope.values())
                 after = holdings(session, role)
             done[name] = (before, after)
-        except psycopg2.Error as error:
-            if not (revokes and error.pgcode == UNDEFINED_OBJECT):
+        except psycopg.Error as error:
+            if not (revokes and isinstance(error, UndefinedObject)):
                 hint = f"Members changed so far: {', '.join(done) or 'none'}."
                 raise CommandError(f"{name}: {describe(error)}", hint) from None
     for name, (before, after) in done.items():

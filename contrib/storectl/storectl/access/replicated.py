@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 
-import psycopg2
+import psycopg
 
 from storectl.access.scope import Grant
 from storectl.bundle import ADMIN_ROLE, CERTIFICATE_GROUP, PASSWORD_GROUP, PEER_ROLE
@@ -76,6 +76,6 @@ def settle(sessions: Iterable[Session], role: str | None = None) -> None:
             session.rows("SELECT store.await_access()")
             if message := session.value(problems, "role_not_applied", role):
                 warn(f"{session.value('SELECT name FROM store.status')}: {message}")
-        except psycopg2.Error:
+        except psycopg.Error:
             address = ":".join(str(session.parameters.get(each, "")) for each in ("host", "port"))
             warn(f"the member at {address} does not serve now, and will follow when it does")

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from pathlib import Path
 
-import psycopg2
+import psycopg
 from cryptography import x509
 
 from storectl.access import replicated
@@ -73,7 +73,7 @@ def revoked_keys(session: Session) -> set[str]:
 
 def refused_keys(session: Session) -> set[str]:
     """Return the keys that a server refuses, or none if its table is locked or damaged."""
-    with suppress(psycopg2.Error), session.transaction():
+    with suppress(psycopg.Error), session.transaction():
         session.rows("SET LOCAL lock_timeout = '1s'; SET LOCAL store.read_consistency = local")
         is_known = session.has_extension() and replicated.has_objects(session)
         if is_known and session.value("SHOW store.certificate_revocation") == "on":

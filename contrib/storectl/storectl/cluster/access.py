@@ -7,8 +7,8 @@ import re
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
-import psycopg2
-from psycopg2.sql import SQL, Literal
+import psycopg
+from psycopg.sql import SQL, Literal
 
 from storectl.cluster.member_state import state_of
 from storectl.cluster.portability import Dialect
@@ -130,7 +130,7 @@ def warn_of_drift(source: Session, others: Iterable[Session]) -> bool:
                     "Repeat the grant, revocation or password change that a member missed. Until"
                     " then, revoked access can return."
                 )
-        except psycopg2.Error as error:
+        except psycopg.Error as error:
             warn(f"could not compare the members' grants: {describe(error)}")
     return has_more
 

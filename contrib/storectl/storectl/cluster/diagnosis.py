@@ -12,8 +12,8 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-from psycopg2 import Error
-from psycopg2.extensions import make_dsn, parse_dsn
+from psycopg import Error
+from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
 from storectl.access import revocation
 from storectl.cluster.discovery import Node, Probe
@@ -137,7 +137,7 @@ class Commands:
         self.bundle = survey.bundle
         self.certs = certs
         self.authority = (self.bundle and self.bundle.authority) or Path("certs")
-        given = parse_dsn(dsn)
+        given = conninfo_to_dict(dsn)
         self.given = {key: value for key, value in given.items() if "password" not in key}
 
     def enter_at(self, address: Address) -> None:
@@ -147,7 +147,7 @@ class Commands:
 
     def here(self, *words: str) -> str:
         certs = ["--certs", str(self.certs)] if self.certs else []
-        dsn = ["--dsn", make_dsn(**self.given)] if self.given else []
+        dsn = ["--dsn", make_conninfo(**self.given)] if self.given else []
         return shlex.join(["storectl", *words, *certs, *dsn])
 
     def certificates(self, *words: str) -> str:
@@ -321,7 +321,7 @@ class Diagnosis:
                 advice += f"\nTo do without it: {drop}"
             if not self.has_leader:
                 advice = "If its disk is lost, first restore the quorum." if is_member else ""
-            if probe.error is not None and getattr(probe.error, "pgcode", None):
+            if probe.error is not None and getattr(probe.error, "sqlstate", None):
                 advice = "The role needs the monitor grant on every member."
                 yield Finding(name, "query_failed", f'could not query "{name}"', advice=advice)
             elif probe.cause is Cause.STARTING:

@@ -13,7 +13,7 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
-import psycopg2
+import psycopg
 
 from storectl.cluster import member_list, operations
 from storectl.cluster.member_list import SEED, Address, address_of
@@ -124,7 +124,7 @@ class Discovery:
     def connect(self, probe: Probe) -> Session:
         try:
             return Session(probe.parameters, bare=True)
-        except psycopg2.OperationalError:
+        except psycopg.OperationalError:
             self.extend(probe)
             probe.cause = find_cause(probe.parameters, min(2, self.timeout / 2))
             if not probe.cause.is_refusal:
@@ -182,14 +182,14 @@ class Discovery:
             except queue.Empty:
                 if probe.deadline > time.monotonic():
                     continue
-                result = psycopg2.OperationalError(f"no response in {self.timeout:g} s")
+                result = psycopg.OperationalError(f"no response in {self.timeout:g} s")
             if probe not in self.pending:
                 continue
             self.pending.remove(probe)
             if isinstance(result, Node):
                 log.debug("%s answers: %s", Address.of(probe.parameters), result.state)
                 self.record(probe, result)
-            elif isinstance(result, psycopg2.Error):
+            elif isinstance(result, psycopg.Error):
                 log.debug("%s fails: %s", Address.of(probe.parameters), probe.cause.name)
                 probe.error = result
             else:

@@ -9,8 +9,8 @@ import ssl
 from collections.abc import Callable
 from contextlib import closing
 
-import psycopg2
-from psycopg2.sql import SQL, Identifier
+import psycopg
+from psycopg.sql import SQL, Identifier
 
 from storectl.access import replicated
 from storectl.bundle import ADMIN_ROLE, CERTIFICATE_GROUP, PASSWORD_GROUP, PEER_ROLE, Bundle
@@ -206,7 +206,7 @@ class Enrollment:
             if replicated.has_records(self.session):
                 self.session.rows("SELECT store.await_access()")
             return self.endpoint_obstacle()
-        except psycopg2.Error as error:
+        except psycopg.Error as error:
             # Joining truncates the store's tables under our statements, and a donor may fail.
             if self.session.connection.closed:
                 raise

@@ -3,7 +3,7 @@
 import re
 from typing import NamedTuple
 
-from psycopg2.extensions import parse_dsn
+from psycopg.conninfo import conninfo_to_dict
 
 from storectl.bundle import HOST_NAME, Bundle, host_and_port, is_ip_address
 from storectl.database import Row, Session
@@ -30,7 +30,7 @@ class Address(NamedTuple):
 
 
 def address_of(conninfo: str) -> Address:
-    return Address.of(parse_dsn(conninfo))
+    return Address.of(conninfo_to_dict(conninfo))
 
 
 def is_connected(member: Row) -> bool:

@@ -11,7 +11,7 @@ Release 0.3 of storectl reads the same records, and refuses unknown fields.
 import json
 from dataclasses import asdict, dataclass, field, replace
 
-from psycopg2.sql import SQL, Identifier, Literal
+from psycopg.sql import SQL, Identifier, Literal
 
 from storectl.cluster.member_list import Address, address_of
 from storectl.cluster.member_state import MemberState

@@ -1,17 +1,18 @@
 """Finds out why a connection has failed.
 
 libpq reports no SQLSTATE for that, only a message in its own or the server's language.  PQping(),
-the function behind pg_isready, does evaluate the server's error code.  psycopg2 does not wrap it,
-so it is called in the libpq that psycopg2 has loaded, and needs none of PostgreSQL's programs.
+the function behind pg_isready, does evaluate the server's error code.  It is called in the libpq
+that psycopg has loaded, and so needs none of PostgreSQL's programs.
 """
 
 import ctypes
 import socket
+import sys
 from collections.abc import Mapping
 from enum import Enum, auto
 
-from psycopg2 import _psycopg
-from psycopg2.extensions import make_dsn
+from psycopg import pq
+from psycopg.conninfo import make_conninfo
 
 PQPING_OK, PQPING_REJECT = 0, 1
 # A ping answers a request for a password, so it must not find the user's.
@@ -37,8 +38,11 @@ class Cause(Enum):
 
 
 def ping(parameters: Mapping[str, str]) -> int:
-    conninfo = make_dsn(**{**parameters, **ANONYMOUS})
-    return int(ctypes.CDLL(_psycopg.__file__).PQping(conninfo.encode()))
+    conninfo = make_conninfo(**{**parameters, **ANONYMOUS}).encode()
+    if pq.__impl__ == "python":
+        return int(pq.PGconn.ping(conninfo))
+    # The compiled wrapper keeps the GIL, so a server that hangs would stop the other probes.
+    return int(ctypes.CDLL(sys.modules[pq.PGconn.__module__].__file__).PQping(conninfo))
 
 
 def find_cause(parameters: Mapping[str, str], timeout: float) -> Cause:

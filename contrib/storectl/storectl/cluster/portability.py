@@ -24,7 +24,7 @@ class Dialect:
         roles = session.rows("SELECT rolname FROM pg_roles WHERE rolname ^@ 'pg_'")
         settings = session.rows("SELECT name FROM pg_settings")
         return cls(
-            session.connection.server_version // 10000,
+            session.connection.info.server_version // 10000,
             {row["rolname"] for row in roles},
             {row["name"] for row in settings} | UNLISTED_SETTINGS,
         )

@@ -1,6 +1,6 @@
 """Makes one running server a voter of a serving member's cluster, and verifies that it is."""
 
-import psycopg2
+import psycopg
 
 from storectl import integrity
 from storectl.cluster import access, member_list, operations
@@ -36,7 +36,7 @@ def not_a_voter(source: Session, target: Session) -> str | None:
         if state.node_id not in voters:
             return f'"{state.name}" is not a voter yet'
         target.rows("SELECT store.barrier()")
-    except psycopg2.Error as error:
+    except psycopg.Error as error:
         # Joining truncates the store's tables under our statements.
         if target.connection.closed or source.connection.closed:
             raise

@@ -5,8 +5,8 @@ from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
-import psycopg2
-from psycopg2.extensions import make_dsn
+import psycopg
+from psycopg.conninfo import make_conninfo
 
 from storectl.bundle import Bundle, Member
 from storectl.cluster import member_list
@@ -21,10 +21,10 @@ URL_PORT = re.compile(r"[^,]*:([0-9]{1,5})(?:,|$)")
 def ask_etcd_port(session: Session, bundle: Bundle, address: Address) -> int | None:
     """Only the member itself knows where it serves etcd clients."""
     try:
-        conninfo = make_dsn(host=address[0], port=address[1])
+        conninfo = make_conninfo(host=address[0], port=address[1])
         member = session.to_address(conninfo, bundle.credentials())
         match = URL_PORT.match(member.value("SELECT store_internal.raft_client_urls()") or "")
-    except psycopg2.Error:
+    except psycopg.Error:
         return None
     return int(match[1]) if match else None
 

@@ -15,8 +15,8 @@ from contextlib import closing, suppress
 from dataclasses import replace
 from functools import partial
 
-import psycopg2
-from psycopg2.extensions import make_dsn
+import psycopg
+from psycopg.conninfo import make_conninfo
 
 from storectl import integrity
 from storectl.cluster import member_list, operations, rebuilding
@@ -37,7 +37,7 @@ LOCK = 0x73746F726563746C
 
 def address_of(conninfo: str) -> str:
     """Drop all but the address, because every role can read the plan."""
-    return str(make_dsn(**address_options(conninfo)))
+    return str(make_conninfo(**address_options(conninfo)))
 
 
 def not_serving(session: Session) -> str | None:
@@ -76,7 +76,7 @@ class Refounding:
                 if name != self.plan.founder:
                     self.others[name] = self.founder.to_address(address)
                     self.lock(self.others[name])
-            except psycopg2.OperationalError as error:
+            except psycopg.OperationalError as error:
                 self.others.pop(name, None)
                 self.unreachable[name] = describe(error)
 
@@ -162,7 +162,7 @@ class Refounding:
                 self.founder.run_long(removing, "SELECT store.remove_member(%s)", member["name"])
         try:
             self.founder.run_long(activity, query, *arguments)
-        except psycopg2.Error as error:
+        except psycopg.Error as error:
             if not is_unavailable(error):
                 self.abandon()
             raise
@@ -178,7 +178,7 @@ class Refounding:
         try:
             self.rebuild()
             self.record(replace(self.plan, purpose="", finished_id=self.cluster_id()))
-        except (CommandError, psycopg2.Error) as error:
+        except (CommandError, psycopg.Error) as error:
             warn(f"could not bring back all members; repeat the command: {describe(error)}")
 
     def cluster_id(self) -> str:
@@ -218,7 +218,7 @@ class Refounding:
 
     def not_voting(self, name: str, other: Session) -> str | None:
         # Joining truncates the store's tables under our statements.
-        with suppress(psycopg2.extensions.TransactionRollbackError):
+        with suppress(psycopg.errors.SerializationFailure, psycopg.errors.DeadlockDetected):
             roles = {member["name"]: member["role"] for member in self.founder.members()}
             if self.is_member(name, other) and roles.get(name) == "voter":
                 return not_serving(other)

@@ -7,9 +7,9 @@ import http.client
 import time
 from contextlib import closing
 
-import psycopg2
+import psycopg
 from cryptography import x509
-from psycopg2.extensions import parse_dsn
+from psycopg.conninfo import conninfo_to_dict
 
 from storectl.access import replicated, revocation
 from storectl.bundle import ADMIN_ROLE, PEER_ROLE, Member
@@ -32,7 +32,7 @@ OTHER_CERTIFICATES = """
 
 def installed(session: Session, *names: str) -> list[list[x509.Certificate]]:
     """Read the files that some settings or peer options name."""
-    peer = parse_dsn(session.value("SHOW store.peer_options"))
+    peer = conninfo_to_dict(session.value("SHOW store.peer_options"))
     paths = [peer.get(n) or session.value("SELECT current_setting(%s, true)", n) for n in names]
     read = "SELECT pg_read_binary_file(%s)"
     return [pem.parse_certificates(bytes(session.value(read, p)), p) for p in paths if p]
@@ -93,7 +93,7 @@ class RotationChecks:
             files = {"sslrootcert": root, "sslcert": certificate, "sslkey": key}
             try:
                 Session(self.sessions[member].parameters | files).connection.close()
-            except psycopg2.OperationalError as error:
+            except psycopg.OperationalError as error:
                 errors["PostgreSQL"] = describe(error)
         if self.serves_etcd(member):
             tls = client_context(trust, identity)

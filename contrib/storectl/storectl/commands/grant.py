@@ -33,8 +33,6 @@ import re
 import sys
 from argparse import ArgumentParser, Namespace
 
-from psycopg2.extensions import encrypt_password
-
 from storectl import arguments
 from storectl.access import conversion, local, replicated
 from storectl.access.local import DROP_OWNED
@@ -165,7 +163,8 @@ def read_password() -> str:
 
 def make_verifier(session: Session, role: str, password: str) -> str:
     """Hash the password here, so that no server sees it and all get the same verifier."""
-    return str(encrypt_password(password, role, session.connection, "scram-sha-256"))
+    encrypt = session.connection.pgconn.encrypt_password
+    return str(encrypt(password.encode(), role.encode(), b"scram-sha-256").decode())
 
 
 def has_password(session: Session, role: str, password: str) -> bool:

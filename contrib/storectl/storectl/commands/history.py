@@ -23,10 +23,10 @@ from itertools import groupby
 from operator import itemgetter
 from pathlib import Path
 
-import psycopg2
-from psycopg2.extensions import AsIs
+import psycopg
 
 from storectl import arguments
+from storectl.adaptation import Fragment
 from storectl.database import Row, Session, connect, describe
 from storectl.errors import CommandError, Exit
 from storectl.history import coverage, page, report, text
@@ -57,7 +57,7 @@ CHANGES = """
     SELECT at, resource_version, ordinal, type, origin, path, manager,
         jsonb_pretty(old_value) AS old, jsonb_pretty(new_value) AS new,
         (to_jsonb(c) - 'old_value' - 'new_value')::text AS json
-    FROM unnest(%s) AS k, store.changes(coalesce(%s, %s), %s, k, %s, %s, %s) AS c
+    FROM unnest(%s::text[]) AS k, store.changes(coalesce(%s, %s), %s, k, %s, %s, %s) AS c
     WHERE api_group = %s ORDER BY resource_version, ordinal, type = 'ADDED', path COLLATE "C"
 """
 
@@ -151,7 +151,7 @@ def visible_origins(session: Session, target: Target, origin: str | None) -> lis
     return sorted(found)
 
 
-def history_start(session: Session, origin: str | None) -> AsIs:
+def history_start(session: Session, origin: str | None) -> Fragment:
     """Return the call for the kind k."""
     argument = ", %(origin)s" if has_origin_rules(session) else ""
     return bind(session, f"store.history_start(k{argument})", origin=origin)
@@ -168,8 +168,8 @@ def changed_fields(
             *(kinds, period[0], history_start(session, origin), period[1]),
             *(target.namespace, target.name, origin, target.kind.group),
         )
-    except psycopg2.Error as error:
-        if error.pgcode != GONE:
+    except psycopg.Error as error:
+        if error.sqlstate != GONE:
             raise
         place = f'origin "{origin}": ' if origin else ""
         hint = "Omit --since to see all that is retained, or choose another --origin."

@@ -31,9 +31,9 @@ from datetime import datetime
 from functools import partial
 from pathlib import Path
 
-import psycopg2
+import psycopg
 from cryptography import x509
-from psycopg2.sql import SQL, Identifier
+from psycopg.sql import SQL, Identifier
 
 from storectl import arguments
 from storectl.access import revocation
@@ -292,7 +292,7 @@ def drop_retired_authorities(source: Bundle, contents: dict[str, bytes]) -> list
     revoked: set[str] = set()
     in_use: list[Expiries] = []
     for member in source.members:
-        with suppress(psycopg2.Error):
+        with suppress(psycopg.Error):
             session = Session(source.address(member) | source.credentials())
             with closing(session.connection):
                 revoked |= revocation.revoked_keys(session)
@@ -436,7 +436,7 @@ def enroll(server: Server, bundle: Bundle, source: Bundle, options: Namespace) -
 
 def has_serving_member(source: Bundle) -> bool:
     for member in source.members:
-        with suppress(psycopg2.Error):
+        with suppress(psycopg.Error):
             session = Session(source.address(member) | source.credentials())
             with closing(session.connection):
                 # The peer role may not call store.barrier().

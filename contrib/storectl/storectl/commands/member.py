@@ -19,8 +19,8 @@ from argparse import ArgumentParser, Namespace
 from collections.abc import Iterator
 from functools import partial
 
-import psycopg2
-from psycopg2.extensions import make_dsn
+import psycopg
+from psycopg.conninfo import make_conninfo
 
 from storectl import arguments
 from storectl.access import revocation
@@ -110,7 +110,7 @@ class Change:
         try:
             server = self.session.to_address(self.current["conninfo"])
             return server.cluster_id() == self.session.cluster_id() and server.is_serving()
-        except psycopg2.OperationalError:
+        except psycopg.OperationalError:
             return False
 
     def other_cluster(self, target: Session | None) -> str | None:
@@ -160,11 +160,11 @@ class Change:
             if self.current and (member is None or self.is_at(member)):
                 conninfo = self.current["conninfo"]
             elif member:
-                conninfo = make_dsn(host=member.host, port=member.port)
+                conninfo = make_conninfo(host=member.host, port=member.port)
             else:
                 raise CommandError(f'"{self.name}" is not a member')
             target = self.session.to_address(conninfo, bare=True)
-        except psycopg2.OperationalError:
+        except psycopg.OperationalError:
             if self.options.certs is None:
                 raise
             return None
@@ -398,7 +398,7 @@ def sync(options: Namespace) -> Exit:
             with session.transaction():
                 access.copy(session, wanted, revoke=True)
             if any(access.differences(session, wanted)) and session.version() == wanted.version:
-                hint = f'Run "SELECT * FROM store.check_members()" on "{name}".'
+                hint = f'Run "SELECT * FROM store.problems" on "{name}".'
                 raise CommandError(f'the roles or grants of "{name}" still differ', hint)
         declare(session, entries)
     declare(source, entries)

@@ -16,8 +16,8 @@ from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
 
-import psycopg2
-from psycopg2.extensions import make_dsn, parse_dsn
+import psycopg
+from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
 from storectl import arguments
 from storectl.database import Session, connect, describe
@@ -84,7 +84,7 @@ def given_store(options: Namespace) -> dict[str, str]:
         return {}
     variables = settings.LIBPQ_VARIABLES.items()
     found = {key: os.environ[name] for name, key in variables if os.environ.get(name)}
-    dsn = make_dsn(**({} if options.certs else found) | parse_dsn(options.dsn))
+    dsn = make_conninfo(**({} if options.certs else found) | conninfo_to_dict(options.dsn))
     return {"dsn": dsn, "certs": str(options.certs.absolute()) if options.certs else ""}
 
 
@@ -123,7 +123,7 @@ def retain(session: Session, origin: str, wanted: str | None) -> str:
             query = "SELECT store.retain(NULL, %s, max_size => %s, origin => %s)"
             session.rows(query, wanted or DEFAULT_DURATION, size, origin)
         return str(session.value(RULE, origin))
-    except psycopg2.errors.InsufficientPrivilege as error:
+    except psycopg.errors.InsufficientPrivilege as error:
         warn(f"could not set how long the history is kept: {describe(error)}")
         return "as long as the store's retention rules say, or else 1 hour"
 

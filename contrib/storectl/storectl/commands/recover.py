@@ -20,7 +20,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from functools import partial
 
-import psycopg2
+import psycopg
 
 from storectl import arguments
 from storectl.access import replicated, revocation
@@ -31,7 +31,7 @@ from storectl.cluster.recovery import inventory, plan, writes
 from storectl.cluster.recovery.inventory import Inventory, Replica
 from storectl.cluster.recovery.plan import Plan
 from storectl.cluster.refounding import not_serving
-from storectl.database import Login, NoticePrinter, Row
+from storectl.database import Login, Row
 from storectl.errors import CommandError, Exit
 from storectl.output import (
     Table,
@@ -203,11 +203,9 @@ def stop(chosen: Plan) -> bool:
     return bool(nodes)
 
 
-class FoundingNotices(NoticePrinter):
-    """Omits the server's hint to call store.rejoin(), which this command does itself."""
-
-    def append(self, notice: str) -> None:
-        super().append(re.sub(r"\n.*call store\.rejoin\(\) on each.*", "", notice))
+def show_founding_notice(notice: str) -> None:
+    """Omit the server's hint to call store.rejoin(), which this command does itself."""
+    progress(re.sub(r"\n.*call store\.rejoin\(\) on each.*", "", notice))
 
 
 def found_cluster(source: Replica, timeout: float) -> None:
@@ -216,7 +214,7 @@ def found_cluster(source: Replica, timeout: float) -> None:
         query = "SELECT store.force_new_cluster()"
     elif source.is_active:
         query = "SELECT store.recover_without_quorum(cluster_id) FROM store.status"
-    source.session.connection.notices = FoundingNotices()
+    source.session.show_notices_with(show_founding_notice)
     source.session.run_long(f'founding a new cluster on "{source.name}"', query)
     wait_for(partial(not_serving, source.session), timeout)
 
@@ -236,7 +234,7 @@ def execute(chosen: Plan, request: Request) -> None:
     if chosen.founds:
         try:
             found_cluster(source, request.timeout)
-        except psycopg2.InternalError:
+        except psycopg.InternalError:
             # The source is too corrupt.  The records would stand in the way of a restore.
             for node in [source, *chosen.rebuilt]:
                 operations.write(node.session, recovery=node.intent)

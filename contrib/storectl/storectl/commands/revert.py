@@ -13,7 +13,7 @@ import time
 from argparse import ArgumentParser, Namespace
 from functools import partial
 
-from psycopg2.errors import SerializationFailure
+from psycopg.errors import SerializationFailure
 
 from storectl import arguments, integrity
 from storectl.database import Row, Session
@@ -183,7 +183,7 @@ def state_of_time(
 
     # The server warns of any gap around the revision, whether or not it concerns this object.
     def read_quietly(revision: int) -> list[Object]:
-        with session.connection:
+        with session.connection.transaction():
             session.rows("SET LOCAL client_min_messages = error")
             return read(revision)
 

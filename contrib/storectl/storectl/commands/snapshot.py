@@ -34,8 +34,7 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
-import psycopg2
-import psycopg2.errors
+import psycopg
 
 from storectl import arguments, cluster_id, integrity
 from storectl.access import replicated, revocation
@@ -50,6 +49,13 @@ from storectl.errors import SUPERUSER_HINT, CommandError, Exit
 from storectl.files import resolve
 from storectl.output import Table, confirm, progress, report, warn, with_progress
 
+# A restore requires a superuser, who may change all of these.
+HIDE_PARAMETERS = """
+    SELECT set_config(name, '0', true) FROM pg_settings WHERE name IN (
+        'log_parameter_max_length', 'log_parameter_max_length_on_error',
+        'auto_explain.log_parameter_max_length', 'pgaudit.log_parameter');
+    SET LOCAL plan_cache_mode = force_generic_plan  -- a custom plan would contain the values
+"""
 # In the data directory.  Base backups skip files with this prefix.
 UPLOAD = "pgsql_tmp.store_snapshot"
 
@@ -152,7 +158,7 @@ def check_cluster(options: Namespace, file: SnapshotFile) -> None:
 
 
 def warn_of_local_grants(session: Session) -> None:
-    with suppress(psycopg2.errors.InsufficientPrivilege):
+    with suppress(psycopg.errors.InsufficientPrivilege):
         if replicated.is_available(session) and (roles := session.value(LOCAL_GRANTEES)):
             warn(f'a snapshot lacks the local grants of: {roles}; see "storectl grant --replicate"')
 
@@ -219,12 +225,15 @@ def status(options: Namespace) -> Exit:
 
 def upload(session: Session, file: SnapshotFile) -> str:
     """Copy a file to the server through a large object that is never committed."""
-    with closing(Session(session.parameters).connection) as connection:
-        connection.autocommit = False
-        staged = connection.lobject(mode="wb")
-        for chunk in with_progress("uploaded", file.chunks()):
-            staged.write(chunk)
-        connection.cursor().execute("SELECT lo_export(%s, %s)", (staged.oid, UPLOAD))
+    own = Session(session.parameters)
+    with closing(own.connection), own.connection.transaction(force_rollback=True):
+        own.rows(HIDE_PARAMETERS)
+        staged, offset = own.value("SELECT lo_create(0)"), 0
+        with psycopg.Cursor(own.connection) as cursor:  # this class binds parameters on the server
+            for chunk in with_progress("uploaded", file.chunks()):
+                cursor.execute("SELECT lo_put(%s::oid, %s, %b)", (staged, offset, chunk))
+                offset += len(chunk)
+        own.rows("SELECT lo_export(%s, %s)", staged, UPLOAD)
     return UPLOAD
 
 
@@ -263,7 +272,7 @@ def load(job: Refounding, file: SnapshotFile, options: Namespace) -> None:
         query = f"SELECT store_internal.restore_snapshot(%s, %s, {seen_revision(file, options):d})"
     try:
         job.founder.run_long("checking the snapshot", query, path, True)
-    except psycopg2.Error:
+    except psycopg.Error:
         job.abandon()
         raise
     confirm(options, "The members will form a new cluster with the data of the snapshot.")

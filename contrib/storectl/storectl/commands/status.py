@@ -14,7 +14,7 @@ import os
 from argparse import ArgumentParser, Namespace
 from dataclasses import asdict
 
-from psycopg2.extensions import parse_dsn
+from psycopg.conninfo import conninfo_to_dict
 
 from storectl import arguments
 from storectl.bundle import OUTDATED_DIRECTORY
@@ -74,7 +74,7 @@ def choose_timeout(options: Namespace) -> float:
         if not 0 < options.timeout <= MAX_TIMEOUT:
             raise CommandError(f"--timeout must be between 0 and {MAX_TIMEOUT}", code=Exit.USAGE)
         return float(options.timeout)
-    text = parse_dsn(options.dsn).get("connect_timeout") or os.getenv("PGCONNECT_TIMEOUT", "")
+    text = conninfo_to_dict(options.dsn).get("connect_timeout") or os.getenv("PGCONNECT_TIMEOUT", "")
     return min(int(text) or MAX_TIMEOUT, MAX_TIMEOUT) if text.isdecimal() else DEFAULT_TIMEOUT
 
 
@@ -115,7 +115,7 @@ def describe_place(place: Place, survey: Survey, findings: list[Finding]) -> Row
         row["lag"] = max(0, max(peer.commit_index for peer in peers) - state.applied_index)
         codes = [problem.code for problem in state.problems] + codes
     elif place.probe:
-        word = "unknown" if getattr(place.probe.error, "pgcode", None) else "unreachable"
+        word = "unknown" if getattr(place.probe.error, "sqlstate", None) else "unreachable"
         row |= {"state": word, "health": "UNKNOWN", "problems": place.probe.reason}
         codes = codes or ["member_unreachable"]
     row["codes"] = list(dict.fromkeys(codes))

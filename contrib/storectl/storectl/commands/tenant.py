@@ -18,7 +18,7 @@ from argparse import ArgumentParser, Namespace
 from contextlib import suppress
 from pathlib import Path
 
-import psycopg2.errors
+import psycopg
 
 from storectl import arguments
 from storectl.access import local, replicated, revocation
@@ -283,7 +283,7 @@ def list_tenants(options: Namespace) -> Exit:
         quotas = {
             bytes(row.pop("prefix")): row for row in session.rows(f"{query} FROM store.quotas")
         }
-    except psycopg2.errors.InsufficientPrivilege:
+    except psycopg.errors.InsufficientPrivilege:
         quotas = usage(session)
         names = dict.fromkeys(quotas, session.value("SELECT current_user"))
     empty = dict.fromkeys(("keys", "max_keys", "bytes", "max_bytes"))

@@ -96,7 +96,7 @@ def open_cluster(session: Session, change: Change, options: Namespace) -> Cluste
 def read_change(
     session: Session, options: Namespace
 ) -> tuple[Change, list[changes.Item], Selection]:
-    with session.connection:
+    with session.connection.transaction():
         session.rows("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY")
         # history_start() keeps compaction from truncating what this snapshot sees.
         session.rows("SELECT store.history_start()")

@@ -1,7 +1,5 @@
 """Requests to the store, through the SQL entry point of the etcd API."""
 
-import io
-import struct
 from collections.abc import Sequence
 
 from storectl.database import Session
@@ -14,8 +12,8 @@ RETRYABLE_CODES = (4, 14)  # DEADLINE_EXCEEDED and UNAVAILABLE
 NOT_FOUND, PERMISSION_DENIED, FAILED_PRECONDITION = 5, 7, 9
 SQL_ERROR = 255  # in place of a status code; an SQLSTATE and a message follow
 
-# psycopg2 puts parameters into the statement text, where logs and pg_stat_activity would show
-# Secrets.  COPY keeps them out.
+# The server logs statements and their bound parameters, and an ordinary role cannot prevent that.
+# It never logs the data of a binary COPY.
 SETUP = """
     SET default_transaction_isolation = 'read committed'; SET jit = off;
     CREATE TEMPORARY TABLE requests (n integer, request bytea) ON COMMIT DELETE ROWS;
@@ -25,8 +23,6 @@ SUBMIT = """
     SELECT store_internal.etcd_calls(array_agg(%s::text), array_agg(request ORDER BY n),
         array_agg(NULL::text)) AS answer FROM pg_temp.requests
 """
-COPY_HEADER = b"PGCOPY\n\xff\r\n\0" + bytes(8)
-COPY_ROW = struct.Struct(">hiii")
 
 
 class PermissionDenied(CommandError):
@@ -74,7 +70,7 @@ def call(session: Session, method: str, /, **fields: object) -> Message:
     """Send a request that contains no value."""
     request = classes_of(method)[0](**fields).SerializeToString()
     query = "SELECT store_internal.etcd_call(%s, %s)"
-    return decode(method, bytes(session.value(query, method, request)))
+    return decode(method, session.value(query, method, request))
 
 
 def await_deletion(session: Session, prefix: bytes) -> None:
@@ -96,11 +92,13 @@ class EtcdCalls:
         if self.submitted % 1000 == 0:
             # Autovacuum cannot freeze a temporary table, and this session may last for months.
             self.session.rows("TRUNCATE pg_temp.requests")
-        rows = (COPY_ROW.pack(2, 4, n, len(data)) + data for n, data in enumerate(requests))
-        stream = io.BytesIO(b"".join([COPY_HEADER, *rows, b"\xff\xff"]))
-        with self.session.connection as connection, connection.cursor() as cursor:
-            cursor.copy_expert("COPY pg_temp.requests FROM STDIN (FORMAT binary)", stream, 1 << 18)
-            return [bytes(row["answer"]) for row in self.session.rows(SUBMIT, method)]
+        connection = self.session.connection
+        with connection.transaction(), connection.cursor() as cursor:
+            with cursor.copy("COPY pg_temp.requests FROM STDIN (FORMAT binary)") as copy:
+                copy.set_types(["int4", "bytea"])
+                for row in enumerate(requests):
+                    copy.write_row(row)
+            return [row["answer"] for row in self.session.rows(SUBMIT, method)]
 
     def call(self, method: str, /, **fields: object) -> Message:
         return call(self.session, method, **fields)

@@ -3,8 +3,7 @@
 from dataclasses import dataclass
 from datetime import datetime
 
-from psycopg2.extensions import AsIs
-
+from storectl.adaptation import Fragment
 from storectl.database import Session
 
 # These kinds get most writes of a cluster, so they are counted without being decoded.
@@ -16,10 +15,10 @@ SELECTED = """(%(kinds)s::text[] IS NULL OR kind = ANY (%(kinds)s) AND api_group
         OR %(namespace)s = '' AND namespace IS NULL)"""
 
 
-def bind(session: Session, text: str, **values: object) -> AsIs:
+def bind(session: Session, text: str, **values: object) -> Fragment:
     """Return SQL that can be a value of another statement."""
     with session.connection.cursor() as cursor:
-        return AsIs(cursor.mogrify(text, values).decode())
+        return Fragment(cursor.mogrify(text, values))
 
 
 @dataclass(frozen=True)
@@ -52,10 +51,10 @@ class Query:
     def skipped_kinds(self) -> tuple[tuple[str, str], ...]:
         return () if self.shows_noise or self.names_kinds else CHATTER_KINDS
 
-    def objects(self, session: Session) -> AsIs:
+    def objects(self, session: Session) -> Fragment:
         """The condition on api_group, kind, namespace and name."""
         parts = (f"({bind(session, SELECTED, **vars(each))})" for each in self.selections)
-        return AsIs(f"({' OR '.join(parts)})")
+        return Fragment(f"({' OR '.join(parts)})")
 
     def reads_sql(self, session: Session) -> bool:
         return self.origin in (None, "sql") and can_select(session, "store.events")

@@ -153,7 +153,7 @@ def omission(reason: str, newest: datetime) -> coverage.Loss:
 
 def build(session: Session, query: Query) -> Report:
     warnings = coverage.grant_warnings(session, query)
-    with session.connection:
+    with session.connection.transaction():
         session.rows("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY")
         # history_start() keeps compaction from truncating what this snapshot sees.
         session.rows("SET LOCAL jit = off; SELECT store.history_start()")

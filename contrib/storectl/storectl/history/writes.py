@@ -14,8 +14,7 @@ from decimal import Decimal
 from operator import itemgetter
 from typing import Any, NamedTuple
 
-from psycopg2.extensions import AsIs
-
+from storectl.adaptation import Fragment
 from storectl.database import Row, Session
 from storectl.history.diff import Object
 from storectl.history.query import Query, bind
@@ -172,17 +171,17 @@ class Reader:
         self,
         session: Session,
         query: Query,
-        condition: AsIs | None = None,
+        condition: Fragment | None = None,
         key_condition: str = "true",
     ) -> None:
         self.session = session
         self.query = query
         self.reads_health = condition is None
-        self.sources: list[tuple[AsIs, str]] = []
+        self.sources: list[tuple[Fragment, str]] = []
         if query.reads_sql(session):
-            self.sources.append((AsIs(SQL_ROWS), SQL_WRITES))
+            self.sources.append((Fragment(SQL_ROWS), SQL_WRITES))
         if query.reads_keys(session):
-            rows = bind(session, KEY_ROWS, origin=query.origin, condition=AsIs(key_condition))
+            rows = bind(session, KEY_ROWS, origin=query.origin, condition=Fragment(key_condition))
             self.sources.append((rows, KEY_WRITES))
         self.in_period = condition or bind(
             session,
@@ -191,9 +190,10 @@ class Reader:
             since=query.since or "-infinity",
             until=query.until,
         )
-        self.is_skipped = AsIs("false")
+        self.is_skipped = Fragment("false")
         if query.skipped_kinds:
-            self.is_skipped = bind(session, "(api_group, kind) IN %(k)s", k=query.skipped_kinds)
+            pairs = (bind(session, "(%(g)s, %(k)s)", g=g, k=k) for g, k in query.skipped_kinds)
+            self.is_skipped = Fragment(f"(api_group, kind) IN ({', '.join(map(str, pairs))})")
         self.newest_unread = self.find_newest_unread()
 
     def find_newest_unread(self) -> Row | None:
@@ -206,7 +206,7 @@ class Reader:
         )
         found = self.session.rows(
             "%s ORDER BY revision DESC, ordinal DESC OFFSET %s LIMIT 1",
-            AsIs(" UNION ALL ".join(parts)),
+            Fragment(" UNION ALL ".join(parts)),
             self.query.limit,
         )
         return found[0] if found else None
@@ -218,20 +218,20 @@ class Reader:
             for rows, _ in self.sources
         )
 
-    def fetch(self, cursor: str, rows: AsIs, writes: str) -> Iterator[Row]:
+    def fetch(self, cursor: str, rows: Fragment, writes: str) -> Iterator[Row]:
         session, query = self.session, self.query
         wanted = f"{self.in_period} AND NOT {self.is_skipped}"
         if unread := self.newest_unread:
             wanted += f" AND (revision, ordinal) > ({unread['revision']}, {unread['ordinal']})"
         matches = bind(session, IS_SELECTED, selector=query.selector, label=LABEL)
-        old, new = (bind(session, HEALTH, state=AsIs(state)) for state in ("before", "after"))
+        old, new = (bind(session, HEALTH, state=Fragment(state)) for state in ("before", "after"))
         statement = bind(
             session,
             WRITES,
-            writes=bind(session, writes, rows=rows, wanted=AsIs(wanted)),
-            before=bind(session, WITHOUT_STATUS, state=AsIs("before")),
-            after=bind(session, WITHOUT_STATUS, state=AsIs("after")),
-            is_health=AsIs(f"{old} <> {new}") if self.reads_health else False,
+            writes=bind(session, writes, rows=rows, wanted=Fragment(wanted)),
+            before=bind(session, WITHOUT_STATUS, state=Fragment("before")),
+            after=bind(session, WITHOUT_STATUS, state=Fragment("after")),
+            is_health=Fragment(f"{old} <> {new}") if self.reads_health else False,
             with_status=query.shows_noise,
             is_selected=matches if query.selector else True,
         )

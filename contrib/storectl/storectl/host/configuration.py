@@ -14,7 +14,7 @@ from argparse import Namespace
 from contextlib import suppress
 from pathlib import Path
 
-from psycopg2.extensions import make_dsn
+from psycopg.conninfo import make_conninfo
 
 from storectl.bundle import (
     ADMIN_ROLE,
@@ -85,7 +85,7 @@ def required_settings(server: Server, bundle: Bundle) -> dict[str, str]:
         "ssl_key_file": str(bundle.directory / "server.key"),
         "store.database": bundle.database,
         "store.node_name": bundle.name,
-        "store.peer_options": make_dsn(**bundle.credentials()),
+        "store.peer_options": make_conninfo(**bundle.credentials()),
     }
 
 

@@ -6,9 +6,9 @@ import shutil
 from contextlib import suppress
 from pathlib import Path
 
-import psycopg2
-from psycopg2.errorcodes import DEPENDENT_OBJECTS_STILL_EXIST
-from psycopg2.sql import SQL, Identifier
+import psycopg
+from psycopg.errors import DependentObjectsStillExist
+from psycopg.sql import SQL, Identifier
 
 from storectl.bundle import CERTIFICATE_GROUP, PASSWORD_GROUP
 from storectl.cluster.enrollment import ROLES
@@ -74,8 +74,8 @@ def settings_file(server: Server) -> Path | None:
 def drop_unless_used(session: Session, statement: object, advice: str) -> bool:
     try:
         session.rows(statement)
-    except psycopg2.Error as error:
-        if error.pgcode != DEPENDENT_OBJECTS_STILL_EXIST:
+    except psycopg.Error as error:
+        if not isinstance(error, DependentObjectsStillExist):
             raise
         warn(f"{describe(error)}\n{advice}")
         return False
@@ -86,8 +86,8 @@ def drop_extension(session: Session) -> None:
     """Without CASCADE, so that nothing of the user's goes with it."""
     try:
         session.rows("SET client_min_messages = error; DROP EXTENSION IF EXISTS store")
-    except psycopg2.Error as error:
-        if error.pgcode != DEPENDENT_OBJECTS_STILL_EXIST:
+    except psycopg.Error as error:
+        if not isinstance(error, DependentObjectsStillExist):
             raise
         problem = f"your objects depend on the extension:\n{error.diag.message_detail}"
         raise CommandError(problem, "Nothing was changed. Drop them first.") from None

@@ -6,7 +6,7 @@ import signal
 from collections.abc import Callable
 from contextlib import suppress
 
-import psycopg2
+import psycopg
 
 from storectl.database import describe
 from storectl.errors import CommandError, Exit
@@ -37,13 +37,13 @@ class Supervisor:
             raise CommandError(f"the server exited with status {self.status}")
         try:
             self.server.connect("postgres")
-        except (psycopg2.OperationalError, OSError, CommandError) as error:
+        except (psycopg.OperationalError, OSError, CommandError) as error:
             return describe(error)
         return None
 
     def stop(self) -> None:
         """Hand over leadership, so that clients wait for no election, and shut down fast."""
-        with suppress(psycopg2.Error, OSError, CommandError):
+        with suppress(psycopg.Error, OSError, CommandError):
             session = self.server.connect(self.database)
             session.rows("SET statement_timeout = '5s'")
             query = "SELECT store.transfer_leadership() FROM store.status WHERE state = 'leader'"

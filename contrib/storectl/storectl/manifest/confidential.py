@@ -1,15 +1,15 @@
 """Passes objects to SQL without the values of Secrets in the text of a statement.
 
-psycopg2 has no server-side parameters, and statements show in pg_stat_activity and the server
-log.  Results do not, so the server returns a one-time pad, and the statement holds the object
-masked with it.  Unlike COPY or a large object, this needs no privilege and works on a standby.
+Statements show in pg_stat_activity and the server log.  Bound parameters are logged too, unless
+log_parameter_max_length is 0, which ordinary roles cannot set.  Results are never logged, so the
+server returns a one-time pad, and the statement holds the object masked with it.  Unlike COPY or a
+large object, this needs no privilege and works on a standby.
 """
 
 import json
 import re
 
-from psycopg2.extensions import AsIs
-
+from storectl.adaptation import Fragment
 from storectl.database import Row, Session
 from storectl.errors import CommandError
 
@@ -39,8 +39,8 @@ def masked_rows(session: Session, query: str, document: object, *arguments: obje
     if NUL.search(text):
         raise CommandError("a string contains the character U+0000")
     blocks = len(text) // BLOCK + 1
-    with session.connection:
+    with session.connection.transaction():
         pad = int(session.value(MAKE_PAD, blocks), 16)
         masked = int.from_bytes(text.ljust(blocks * BLOCK), "big") ^ pad
         digits = masked.to_bytes(blocks * BLOCK, "big").hex()
-        return session.rows(query, AsIs(UNMASK.format(digits)), *arguments)
+        return session.rows(query, Fragment(UNMASK.format(digits)), *arguments)

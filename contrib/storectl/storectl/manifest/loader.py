@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
 
-import psycopg2
+import psycopg
 
 from storectl.database import describe, is_unavailable
 from storectl.errors import CommandError
@@ -72,7 +72,7 @@ class Loader:
         """Report an object that is refused, and continue with the others."""
         try:
             yield
-        except (CommandError, psycopg2.Error, UnicodeError) as error:
+        except (CommandError, psycopg.Error, UnicodeError) as error:
             if is_unavailable(error):
                 raise
             message = " ".join(describe(error).split("\n"))

@@ -5,8 +5,8 @@ import random
 from collections.abc import Collection
 from typing import Any
 
-import psycopg2
-from psycopg2.errorcodes import UNIQUE_VIOLATION
+import psycopg
+from psycopg.errors import UniqueViolation
 
 from storectl.database import Row, Session
 from storectl.errors import CommandError
@@ -121,7 +121,7 @@ def create_named(session: Session, manifest: Object, reason: str, manager: str |
                 reason,
                 manager,
             )[0]
-        except psycopg2.Error as error:
-            if error.pgcode != UNIQUE_VIOLATION:
+        except psycopg.Error as error:
+            if not isinstance(error, UniqueViolation):
                 raise
     raise CommandError("could not generate an unused name")

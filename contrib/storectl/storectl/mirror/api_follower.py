@@ -9,7 +9,7 @@ from contextlib import closing, suppress
 from dataclasses import replace
 from typing import NoReturn
 
-import psycopg2
+import psycopg
 
 from storectl.database import connect, describe
 from storectl.errors import CommandError
@@ -288,7 +288,7 @@ class ApiFollower:
                 message = f"{shown(self.prefix)} was copied from a different cluster"
                 hint = "Use --origin for another cluster, or --relist to overwrite the copy."
                 raise CommandError(f"{message} than {self.client.server}", hint) from None
-            except (CommandError, psycopg2.Error) as error:
+            except (CommandError, psycopg.Error) as error:
                 if not (self.has_started and is_transient(error)):
                     raise
                 if describe(error) != problem or time.time() - failed_at > REPORT_SECONDS:

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 
-import psycopg2
+import psycopg
 
 from storectl import integrity
 from storectl.access import replicated
@@ -215,7 +215,7 @@ class Cutover:
 
     def release(self) -> None:
         """Let the following process continue after a failure."""
-        with suppress(CommandError, psycopg2.Error):
+        with suppress(CommandError, psycopg.Error):
             self.target.load()
             if self.target.state.phase == "cutover":
                 self.target.state.phase = "following"

@@ -9,7 +9,7 @@ from argparse import Namespace
 from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
 
-import psycopg2
+import psycopg
 
 from storectl.database import connect, describe, is_unavailable
 from storectl.errors import CommandError, Exit
@@ -40,7 +40,7 @@ def is_transient(error: Exception) -> bool:
     if isinstance(error, CommandError):
         return error.code == Exit.UNAVAILABLE
     # OperationalError includes statements that were canceled for blocking the store's workers.
-    return is_unavailable(error) or isinstance(error, psycopg2.OperationalError)
+    return is_unavailable(error) or isinstance(error, psycopg.OperationalError)
 
 
 class Follower:
@@ -301,7 +301,7 @@ class Follower:
                 continue
             except NoSpace as error:
                 await_space(error, self.options, self.options.destination)
-            except (CommandError, psycopg2.Error) as error:
+            except (CommandError, psycopg.Error) as error:
                 if not (self.has_started and is_transient(error)):
                     raise
                 if problem != (problem := describe(error)):

@@ -8,7 +8,7 @@ import time
 from argparse import Namespace
 from contextlib import closing
 
-import psycopg2
+import psycopg
 
 from storectl.database import connect
 from storectl.errors import CommandError
@@ -28,7 +28,7 @@ def free_space(options: Namespace, prefix: bytes) -> dict[tuple[bytes, str], int
         session = connect(options)
         with closing(session.connection):
             quotas = call(session, "Quota/QuotaList", **bounds).quotas
-    except (CommandError, psycopg2.Error):
+    except (CommandError, psycopg.Error):
         return {}  # the server is unavailable, or predates quotas
     return {
         (quota.prefix, unit): limit - getattr(quota, unit)

@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
 
-from psycopg2.extensions import make_dsn, parse_dsn
+from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
 from storectl.database import Session
 from storectl.errors import CommandError, Exit
@@ -72,10 +72,10 @@ def start(home: Path) -> str:
         wait_for(lambda: "the local store is starting" * server.is_starting(), START_SECONDS)
         user = pwd.getpwuid(os.getuid()).pw_name
         lines = (data / "postmaster.pid").read_text().split("\n")
-        dsn: str = make_dsn(
+        dsn: str = make_conninfo(
             host=lines[4], port=lines[3], dbname="postgres", user=user, requirepeer=user
         )
-        session = Session(parse_dsn(dsn), bare=True)
+        session = Session(conninfo_to_dict(dsn), bare=True)
         with closing(session.connection):
             session.rows("SET client_min_messages = warning; SET store.request_timeout = '1min'")
             # After an update of the package, nobody else would update the SQL objects.

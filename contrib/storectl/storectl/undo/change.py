@@ -78,7 +78,7 @@ def find(session: Session, position: Position) -> Change:
 def later_operations(session: Session, change: Change, release: helm.Release) -> list[str]:
     """Return the IDs of a release's later changes that are still in effect, newest first."""
     origin, since = change.facts[0].identity.origin, change.facts[0].at
-    with session.connection:
+    with session.connection.transaction():
         session.rows("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY")
         session.rows("SELECT store.history_start()")
         until = session.value("SELECT now()")

@@ -8,8 +8,8 @@ from collections.abc import Iterator
 from graphlib import CycleError, TopologicalSorter
 from itertools import groupby
 
-import psycopg2
-from psycopg2.errorcodes import UNIQUE_VIOLATION
+import psycopg
+from psycopg.errors import UniqueViolation
 
 from storectl.database import Session
 from storectl.errors import CommandError, Exit
@@ -25,7 +25,8 @@ COMPACTED = "the history was compacted after the plan was made"
 # The server inserts the values into the request, which keeps Secrets out of statement logs.
 WRITE_KEYS = """
     SELECT store_internal.etcd_call('KV/Txn', string_agg(head || previous_value, '' ORDER BY n))
-    FROM unnest(%s, %s, %s) WITH ORDINALITY AS part (head, revision, ordinal, n)
+    FROM unnest(%s::bytea[], %s::bigint[], %s::int[])
+        WITH ORDINALITY AS part (head, revision, ordinal, n)
     LEFT JOIN store.key_history USING (revision, ordinal)
     HAVING count(previous_value) = count(*)
 """
@@ -184,8 +185,8 @@ def restore_resources(session: Session, states: list[State]) -> Iterator[State]:
     for state in states:
         try:
             uid = session.value(WRITE_RESOURCE, state.replaced, state.ordinal)
-        except psycopg2.Error as error:
-            if error.pgcode != UNIQUE_VIOLATION:
+        except psycopg.Error as error:
+            if not isinstance(error, UniqueViolation):
                 raise
             warn_of_conflict(state)
             continue

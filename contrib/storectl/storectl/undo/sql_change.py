@@ -7,7 +7,7 @@ import json
 from decimal import Decimal
 from typing import Any
 
-from psycopg2.errors import SerializationFailure
+from psycopg.errors import SerializationFailure
 
 from storectl.database import Session
 from storectl.errors import CommandError

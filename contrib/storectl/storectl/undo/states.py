@@ -25,13 +25,13 @@ class State:
     """A deleted object, as it was before its deletion began."""
 
     origin: str
-    key: memoryview | None
+    key: bytes | None
     group: str
     kind: str
     namespace: str | None
     name: str
     object: Object  # empty if the object was terminating throughout the history
-    stored: memoryview | None  # the key's value, if the object may have lost characters
+    stored: bytes | None  # the key's value, if the object may have lost characters
     revision: int | None  # at which this state was written
     replaced: int | None  # with the ordinal, the history row that holds it
     ordinal: int | None

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from typing import NamedTuple
 
-import psycopg2
+import psycopg
 
 from storectl.backup.tenant import sources
 from storectl.database import Session
@@ -54,7 +54,7 @@ def renew(calls: EtcdCalls, choices: list[Choice], done: threading.Event) -> Non
     while not done.is_set():
         now = time.monotonic()
         due = [choice for choice in choices if due_at.get(choice, 0) <= now]
-        with suppress(CommandError, psycopg2.Error):
+        with suppress(CommandError, psycopg.Error):
             for start in range(0, len(due), BATCH_RENEWALS):
                 batch = due[start : start + BATCH_RENEWALS]
                 requests = [pb.LeaseKeepAliveRequest(id=c.id).SerializeToString() for c in batch]

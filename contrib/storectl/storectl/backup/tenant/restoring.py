@@ -17,7 +17,7 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from psycopg2.errors import ReadOnlySqlTransaction
+from psycopg.errors import ReadOnlySqlTransaction
 
 from storectl import integrity
 from storectl.backup import backup_files, formats, records
@@ -260,7 +260,7 @@ def spool_past(session: Session, options: Namespace, path: Path) -> Scope:
     if (time := resolve_time(session, options.at)) != options.at:
         options.at = time
         progress(f"to repeat this restore, use --at '{time}'")
-    with session.connection, path.open("wb") as stream:
+    with session.connection.transaction(), path.open("wb") as stream:
         session.rows("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
         scope, revision = sources.find_past(session, options.prefix, options.at)
         keys = sources.past(session, scope, revision)

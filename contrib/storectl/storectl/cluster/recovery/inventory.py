@@ -6,7 +6,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from uuid import UUID
 
-import psycopg2
+import psycopg
 
 from storectl import integrity
 from storectl.cluster import old_releases
@@ -171,8 +171,8 @@ def find_corruption(node: Replica, timeout: float) -> str | None:
                 )
             elif not old_releases.tables_are_intact(node.session, node.state.phase):
                 problem = "its tables do not match its applied log entries"
-        except psycopg2.Error as error:
-            if error.pgcode in ("40001", "55000"):  # it has compacted or detached meanwhile
+        except psycopg.Error as error:
+            if error.sqlstate in ("40001", "55000"):  # it has compacted or detached meanwhile
                 return describe(error)
             if is_unavailable(error):
                 raise

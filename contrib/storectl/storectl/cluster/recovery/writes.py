@@ -12,7 +12,7 @@ import struct
 import sys
 from dataclasses import dataclass, field
 
-import psycopg2
+import psycopg
 
 from storectl.database import Session, describe, is_unavailable
 
@@ -155,8 +155,8 @@ def read(session: Session) -> Writes:
     for step in (read_position, read_log, read_history, read_records):
         try:
             step(session, writes)
-        except psycopg2.Error as error:
-            if session.connection.closed or (is_unavailable(error) and not error.pgcode):
+        except psycopg.Error as error:
+            if session.connection.closed or (is_unavailable(error) and not error.sqlstate):
                 raise
             writes.errors.append(describe(error))
             session.rows("ROLLBACK TO intact")
