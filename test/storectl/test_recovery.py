@@ -20,7 +20,6 @@ from storectl.bundle import Bundle, Member
 from storectl.cluster import (
     access,
     discovery,
-    member_state,
     operations,
     ping,
     rebuilding,
@@ -105,15 +104,12 @@ def repairs(survey):
     return {finding.code: (finding.command, finding.advice) for finding in findings}
 
 
-def old_member(*readings):
-    """Return a session with release 0.3.  A reading is a state, a cluster ID and a problem."""
-    numbers = ("node_id", "term", "last_index", "commit_index", "applied_index")
-    fixed = dict.fromkeys(numbers, 1) | {"name": "a", "leader": None, "is_standby": False}
-    fixed["status"] = "CRITICAL"
-    rows = [
-        [fixed | {"state": state, "cluster_id": its, "problem": problem, "message": problem}]
-        for state, its, problem in readings
-    ]
+def member_reading(*readings):
+    """Return a session.  A reading is a phase and a cluster ID."""
+    numbers = ("node_id", "term", "protocol", "last_index", "commit_index", "applied_index")
+    fixed = dict.fromkeys(numbers, 1) | {"name": "a", "leader": None, "state": "detached"}
+    fixed |= {"status": "CRITICAL", "message": "", "problems": []}
+    rows = [[fixed | {"phase": phase, "cluster_id": its}] for phase, its in readings]
     return Mock(**{"value.return_value": None, "rows.side_effect": rows})
 
 
@@ -224,27 +220,10 @@ class Surveys(unittest.TestCase):
         self.assertFalse(survey_of(answer("a"), answer("b")).is_renumbered)
 
     def test_ping_sends_no_password_of_the_user(self):
-        with patch("ctypes.CDLL") as library:
+        with patch.object(ping, "call_libpq") as call:
             ping.ping({"host": "a", "password": "hunter2"})
-        (conninfo,) = library().PQping.call_args.args
+        (conninfo,) = call.call_args.args
         self.assertIn(b"password=none", conninfo)
-
-    def test_sentences_of_old_releases(self):
-        for reason, phase, problem in (
-            ("it was removed from its cluster", "removed", Problem("unclassified")),
-            ("its state differs", "detached", Problem("state_diverged")),
-            ("its Raft log is damaged", "detached", Problem("log_damaged")),
-            ("its Raft log has forked from that of", "detached", Problem("log_forked")),
-            ("its data directory was copied", "detached", Problem("data_directory_copied")),
-            (
-                f"its cluster was replaced by the recovered cluster {NEW}",
-                "detached",
-                Problem("cluster_replaced", objects=[NEW]),
-            ),
-        ):
-            session = old_member(("detached", OLD, f"this node is detached: {reason}"))
-            state = member_state.state_of(session)
-            self.assertEqual((state.phase, state.problems), (phase, [problem]))
 
     def test_runbooks_exist(self):
         known = {code for codes in KINDS.values() for code in codes}
@@ -267,9 +246,9 @@ class Surveys(unittest.TestCase):
 
 
 class Damage(unittest.TestCase):
-    def advice_for(self, *codes, has_codes=True):
+    def advice_for(self, *codes):
         problems = [Problem(code) for code in codes]
-        damaged = answer("c", phase="detached", problems=problems, has_codes=has_codes)
+        damaged = answer("c", phase="detached", problems=problems)
         return repairs(survey_of(answer("a", leader="a", role="leader"), answer("b"), damaged))
 
     def test_repairing_member_is_left_alone(self):
@@ -281,7 +260,6 @@ class Damage(unittest.TestCase):
     def test_other_members_are_rebuilt(self):
         rebuild = {"member_not_voting": ("storectl member replace c", ANY)}
         self.assertEqual(self.advice_for("data_damaged", "repair_refused"), rebuild)
-        self.assertEqual(self.advice_for("log_damaged", has_codes=False), rebuild)
 
     def test_starting_member_is_not_rebuilt(self):
         nodes = answer("a", leader="a", role="leader"), answer("b"), answer("c", phase="starting")
@@ -293,7 +271,7 @@ class Damage(unittest.TestCase):
         self.assertRegex(advice, "^First replace its disk.*member replace c$")
 
     def test_member_that_has_detached_for_damage_is_corrupt(self):
-        state = MemberState("a", "detached", problems=[Problem("data_damaged")], has_codes=True)
+        state = MemberState("a", "detached", problems=[Problem("data_damaged")])
         with (
             patch.object(inventory, "settled_state_of", return_value=state),
             patch.object(integrity, "find_damage", return_value=None),
@@ -598,10 +576,8 @@ class Records(unittest.TestCase):
 @patch("time.sleep", Mock())
 class Waiting(unittest.TestCase):
     def test_restarting_workers_are_awaited(self):
-        problem = "this node is detached: it was replaced"
-        restarting = ("detached", None, f"{problem}; the raft worker is not running")
         retired = node("a", [1])
-        retired.session = old_member(restarting, ("detached", OLD, problem))
+        retired.session = member_reading(("starting", None), ("detached", OLD))
         inventory.confirm_quorum(retired, 60)
         self.assertEqual((retired.cluster_id, retired.is_active), (OLD, False))
 
@@ -654,12 +630,6 @@ class Waiting(unittest.TestCase):
         ):
             self.assertRaisesRegex(CommandError, "changed meanwhile", recover.recover, request, {})
         stop.assert_not_called()
-
-    def test_serving_member_of_an_old_version_is_not_discarded(self):
-        old = node("b", [1], serves=True)
-        old.session.value.return_value = None  # it lacks store.detach()
-        chosen = make(node("a", [1], NEW, serves=True), old, source="a")
-        self.assertRaisesRegex(CommandError, "cannot be stopped", recover.stop, chosen)
 
     def test_abandoning_is_confirmed(self):
         """Nothing is founded or rebuilt."""

@@ -2,6 +2,7 @@
 
 import logging
 import os
+import re
 from argparse import Namespace
 from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor, wait
@@ -27,6 +28,7 @@ Row = dict[str, Any]
 ADDRESS_OPTIONS = ("host", "hostaddr", "port", "dbname")
 HOST_OPTIONS = {"host": "PGHOST", "hostaddr": "PGHOSTADDR", "port": "PGPORT"}
 LOGGED_OPTIONS = (*ADDRESS_OPTIONS, "user", "service")
+OLDEST_VERSION = (0, 4)
 
 # A database's owner chooses the defaults of these settings, also for a superuser's session.
 SETTINGS = """
@@ -79,6 +81,10 @@ class Login:
     @property
     def certs(self) -> Path | None:
         return self.bundle.directory if self.bundle else None
+
+
+def version_key(version: str) -> tuple[int, ...]:
+    return tuple(int(number) for number in re.findall(r"\d+", version))
 
 
 def address_options(conninfo: str) -> dict[str, str]:
@@ -258,10 +264,20 @@ class Session:
         return None
 
     def version(self) -> str | None:
-        """Return the version of the extension's SQL objects, if they are installed."""
+        """Return the version of the extension's SQL objects, if they are installed.
+
+        Every command gets here before it uses them, so this refuses those that are too old.
+        """
         version: str | None = self.value(
             "SELECT extversion FROM pg_extension WHERE extname = 'store'"
         )
+        if version and version_key(version) < OLDEST_VERSION:
+            info = self.connection.info
+            raise CommandError(
+                f"the extension at {info.host}:{info.port} has version {version}, but storectl"
+                " requires 0.4 or later",
+                "Migrate the cluster; see doc/upgrades.md#migrating-from-03-or-earlier.",
+            )
         return version
 
     def has_extension(self) -> bool:

@@ -35,10 +35,7 @@ PAST_STATES = STATE_AND_HISTORY + PEERS
 # Damage, and what a reader gets when its member is removed and emptied for a repair.
 MEMBER_SQLSTATES = ("XX", "58", "55000", "57014", "40P01")
 
-# The result is null for the SQL objects of 0.3 and earlier.
-MAY_CHECK = """
-    SELECT has_function_privilege(to_regprocedure('store.check_integrity(text[])'), 'EXECUTE')
-"""
+MAY_CHECK = "SELECT has_function_privilege('store.check_integrity(text[])', 'EXECUTE')"
 # A repair and the installation of a Raft snapshot both give this table a new file.
 GENERATION = "SELECT pg_relation_filenode('store.resources')"
 # Null unless every finding is about an index.
@@ -51,11 +48,9 @@ HINT = '"storectl verify" shows which members are sound, and "storectl status" w
 
 
 def find_damage(session: Session, parts: Sequence[str]) -> str | None:
-    """Return the first finding of the member's own check.  Earlier releases have no check."""
-    may_check = session.value(MAY_CHECK)
-    if may_check is False:
+    """Return the first finding of the member's own check."""
+    if not session.value(MAY_CHECK):
         warn("this role may not check the member for damage; repeat its grants")
-    if not may_check:
         return None
     problem: str | None = session.value(
         "SELECT problem FROM store.check_integrity(%s)", list(parts)

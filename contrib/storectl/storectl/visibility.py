@@ -11,17 +11,14 @@ from storectl.database import Session
 from storectl.errors import CommandError
 from storectl.output import warn
 
-CAN_ASK = """
-    SELECT has_function_privilege(
-        to_regprocedure('store.read_access(text, text, text, text)'), 'EXECUTE')
-"""
+CAN_ASK = "SELECT has_function_privilege('store.read_access(text, text, text, text)', 'EXECUTE')"
 
 
 class Access(Enum):
     ALL = "all"
     SOME = "some"
     NONE = "none"
-    UNKNOWN = "unknown"  # the member, or the role, lacks store.read_access()
+    UNKNOWN = "unknown"  # the role may not call store.read_access()
 
 
 @dataclass(frozen=True)
@@ -80,7 +77,7 @@ class Visibility:
         if self.access is Access.UNKNOWN:
             return (
                 f"grants may hide {self.scope} from this role;"
-                " store.read_access() of version 0.3 is required to tell"
+                " it may not call store.read_access(), which would tell"
             )
         if self.access is Access.NONE:
             return f"this role cannot read {self.scope}"

@@ -5,7 +5,6 @@ use warnings;
 
 use RoleSettings;
 use StoreCluster;
-use Storectl qw(capture);
 use Test::More;
 
 my $node = StoreCluster->server('node', conf => 'fsync = off');
@@ -30,17 +29,6 @@ SQL
 sql('ALTER ROLE plain SET ' . join('.', ('a' x 40) x 2) . ' = 1');
 my $original = RoleSettings::all($node);
 my ($statements, $undo) = map { export($_) } qw(statement undo);
-
-local $ENV{PYTHONPATH} = "$ENV{TESTDIR}/contrib/storectl";
-my (undef, $own, $err) = capture('/usr/bin/python3', '-Bc', <<'PYTHON', $node->connstr('postgres'));
-import sys
-from psycopg.conninfo import conninfo_to_dict
-from storectl.cluster import access
-from storectl import database
-rows = database.Session(conninfo_to_dict(sys.argv[1])).rows(access.SETTINGS)
-print(*(row[column] + ";" for column in ("statement", "undo") for row in rows), sep="\n")
-PYTHON
-is("$own$err", "$statements\n$undo\n", 'storectl builds the same statements');
 
 for my $session ('', 'SET search_path = traps, pg_catalog; SET standard_conforming_strings = off;')
 {

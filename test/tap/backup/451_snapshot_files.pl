@@ -53,7 +53,8 @@ sub change
 # Release 0.2
 my $old = single('old', install_path => Releases::installation('0.2'));
 change($old, $_) for 1 .. 3;
-succeeds(save($old, "$top/old"), 'save from release 0.2');
+my $released = Releases::sources('0.2') . '/contrib/storectl/bin/storectl';
+is((Storectl::capture($released, @{ save($old, "$top/old") }))[0], 0, 'save from release 0.2');
 is(decode_json(succeeds([ qw(snapshot status --json), "$top/old" ], 'status'))->{keys},
 	1, 'a file of 0.2 is described');
 

@@ -104,7 +104,9 @@ my $high = put($old);
 cmp_ok($high, '>', $HIGH, 'a store of 0.3 is above the limit');
 is(seen_with(cluster_id($old)), $HIGH, 'which a certificate directory shows');
 mkdir "$top/both";
-save($old, 'both/high.snapshot');
+my $released = Releases::sources('0.3') . '/contrib/storectl/bin/storectl';
+is((capture($released, qw(snapshot save), "$top/both/high.snapshot", dsn($old)))[0],
+	0, 'the storectl of 0.3 saves it');
 cmp_ok(restore('both/high.snapshot'), '>', $high, 'its backup keeps rising');
 is(seen_with(cluster_id($new)), $HIGH, 'and the new ID shows that');
 $high = put($new);

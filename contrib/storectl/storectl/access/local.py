@@ -11,7 +11,7 @@ from storectl.output import warn
 
 DROP_OWNED = 'Run DROP OWNED BY on one member, then "storectl member sync".'
 
-# All that the grant functions and create_role() change for a role, in any version.
+# All that the grant functions and create_role() change for a role.
 HOLDINGS = """
     WITH r AS (SELECT * FROM pg_roles WHERE oid = to_regrole(quote_ident(%s)))
     SELECT concat_ws(' ', 'policy', polrelid, polname) AS item
@@ -36,16 +36,6 @@ IS_PRIVILEGED = """
 
 def holdings(session: Session, role: str) -> set[str]:
     return {row["item"] for row in session.rows(HOLDINGS, role)}
-
-
-def check_function(session: Session, member: str, function: str) -> None:
-    query = "SELECT true FROM pg_proc WHERE pronamespace = 'store'::regnamespace AND proname = %s"
-    if not session.value(query, function):
-        raise CommandError(
-            f'member "{member}" has version {session.version()} of the extension,'
-            f" which lacks store.{function}(); nothing was changed",
-            f"Update it with ALTER EXTENSION, or revoke all of the role's grants. {DROP_OWNED}",
-        )
 
 
 def has_role(session: Session, name: str) -> bool:

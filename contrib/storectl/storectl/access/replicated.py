@@ -7,35 +7,17 @@ import psycopg
 from storectl.access.scope import Grant
 from storectl.bundle import ADMIN_ROLE, CERTIFICATE_GROUP, PASSWORD_GROUP, PEER_ROLE
 from storectl.database import Row, Session
-from storectl.errors import CommandError
 from storectl.manifest import confidential
 from storectl.output import warn
 
-PROTOCOL_VERSION = 4
 RESERVED_NAMES = ("public", "none", ADMIN_ROLE, PEER_ROLE, CERTIFICATE_GROUP, PASSWORD_GROUP)
 RESERVED_PREFIXES = ("pg_", "store_access_", "store_dropped_")
 ARGUMENTS = "%s, %s, %s, %s, %s, %s, %s, %s"
 
 
-def has_objects(session: Session) -> bool:
-    return session.value("SELECT to_regclass('store.grants')") is not None
-
-
-def is_available(session: Session) -> bool:
-    """Tell whether all members have been upgraded."""
-    query = "SELECT protocol >= %s FROM store.status"
-    return has_objects(session) and bool(session.value(query, PROTOCOL_VERSION))
-
-
 def has_records(session: Session) -> bool:
     query = "SELECT EXISTS (TABLE store.roles) OR EXISTS (TABLE store.revoked_certificates)"
-    return has_objects(session) and bool(session.value(query))
-
-
-def require(session: Session, feature: str) -> None:
-    if not is_available(session):
-        hint = 'Run ALTER EXTENSION store UPDATE on each member, and check "storectl status".'
-        raise CommandError(f"{feature} requires release 0.4 on all members", hint)
+    return bool(session.value(query))
 
 
 def is_reserved(role: str) -> bool:

@@ -13,7 +13,6 @@ from pathlib import Path
 import psycopg
 from cryptography import x509
 
-from storectl.access import replicated
 from storectl.bundle import Bundle
 from storectl.database import Session
 from storectl.errors import CommandError
@@ -75,8 +74,7 @@ def refused_keys(session: Session) -> set[str]:
     """Return the keys that a server refuses, or none if its table is locked or damaged."""
     with suppress(psycopg.Error), session.transaction():
         session.rows("SET LOCAL lock_timeout = '1s'; SET LOCAL store.read_consistency = local")
-        is_known = session.has_extension() and replicated.has_objects(session)
-        if is_known and session.value("SHOW store.certificate_revocation") == "on":
+        if session.has_extension() and session.value("SHOW store.certificate_revocation") == "on":
             return revoked_keys(session)
     return set()
 
@@ -115,7 +113,7 @@ def check_members(sessions: Iterable[Session]) -> None:
 def lacking(session: Session, bundle: Bundle | None) -> dict[str, str]:
     """Return the recorded revocations that the cluster does not have."""
     reasons = recorded(bundle.authority) if bundle and bundle.authority else {}
-    if not (reasons and replicated.is_available(session)):
+    if not reasons:
         return {}
     return {key: reasons[key] for key in sorted(reasons.keys() - revoked_keys(session))}
 

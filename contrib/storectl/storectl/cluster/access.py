@@ -1,7 +1,4 @@
-"""Copies PostgreSQL roles and store grants between members; see store.export_access().
-
-Statements for role settings are built here, because a member at 0.2 returns unsafe ones.
-"""
+"""Copies PostgreSQL roles and store grants between members; see store.export_access()."""
 
 import re
 from collections.abc import Callable, Iterable
@@ -12,45 +9,9 @@ from psycopg.sql import SQL, Literal
 
 from storectl.cluster.member_state import state_of
 from storectl.cluster.portability import Dialect
-from storectl.database import Row, Session, describe
+from storectl.database import Row, Session, describe, version_key
 from storectl.errors import CommandError
 from storectl.output import warn
-
-# In version 0.2, store.export_access() pastes a role's own search_path into its statement.
-# Statements for settings are therefore never taken from a member.  This query yields those of
-# the current version; sql/schema/export_access.sql explains it.
-SETTINGS = r"""
-    SELECT 'setting' AS kind, r.rolname::text AS name, setting,
-        format('DO %L', format('DECLARE saved pg_catalog.text; BEGIN %s;'
-            ' EXCEPTION WHEN invalid_parameter_value OR active_sql_transaction THEN'
-            ' RAISE WARNING ''could not copy setting "%%" of role "%%": %%'', %L, %L, SQLERRM; END',
-            CASE WHEN setting IN ('search_path', 'local_preload_libraries',
-                    'session_preload_libraries')
-                THEN format('saved := pg_catalog.current_setting(%1$L);'
-                    ' PERFORM pg_catalog.set_config(%1$L, %2$L, true); %3$s%4$L);'
-                    ' PERFORM pg_catalog.set_config(%1$L, saved, true)',
-                    setting, value, head, format(' SET %s FROM CURRENT', parameter))
-                ELSE format('%s%L)', head, format(' SET %s = %s', parameter, literals)) END,
-            setting, r.rolname)) AS statement,
-        format('DO %L', format('BEGIN %s%L); END', head, ' RESET ' || parameter)) AS undo
-    FROM pg_db_role_setting JOIN pg_roles AS r ON r.oid = setrole,
-        unnest(setconfig) WITH ORDINALITY AS entry,
-        split_part(entry.entry, '=', 1) AS setting,
-        substr(entry.entry, length(setting) + 2) AS value,
-        array_to_string(ARRAY(SELECT quote_ident(string_to_table(setting, '.'))), '.') AS parameter,
-        format('EXECUTE pg_catalog.concat(%L, %s', format('ALTER ROLE %I', r.rolname),
-            CASE WHEN setdatabase <> 0 THEN
-                ''' IN DATABASE '', pg_catalog.quote_ident(pg_catalog.current_database()), '
-            END) AS head,
-        coalesce((SELECT string_agg(quote_literal(
-                    coalesce(replace(item[1], '""', '"'), lower(item[2] COLLATE "C"))), ', ')
-                FROM regexp_matches(value, '"((?:[^"]|"")*)"|([^\s,"][^\s,]*)', 'g') AS item
-                WHERE setting = 'temp_tablespaces'), quote_literal(value)) AS literals
-    WHERE r.rolname IN (SELECT name FROM store.export_access() WHERE kind = 'setting')
-        AND setting <> 'store.cluster_role'
-        AND setdatabase IN (0, (SELECT oid FROM pg_database WHERE datname = current_database()))
-    ORDER BY 2, setdatabase, ordinality
-"""
 
 EXTENSION_OBJECTS = """
     SELECT (pg_identify_object(classid, objid, 0)).identity FROM pg_depend, pg_extension AS e
@@ -76,11 +37,7 @@ class Export:
 
 def export(session: Session) -> Export:
     version = str(session.version())
-    if version == "0.1":
-        hint = "Run ALTER EXTENSION store UPDATE on all members."
-        raise CommandError("copying roles and grants requires version 0.2 of the extension", hint)
-    rows = session.rows("SELECT * FROM store.export_access() WHERE kind <> 'setting'")
-    return Export(version, rows + session.rows(SETTINGS), Dialect.of(session))
+    return Export(version, session.rows("SELECT * FROM store.export_access()"), Dialect.of(session))
 
 
 def create_extension(target: Session, wanted: Export | None) -> None:
@@ -168,7 +125,7 @@ def differences(target: Session, wanted: Export) -> tuple[list[Row], list[Row]]:
     elif wanted.dialect.major < present.dialect.major:
         lacking = list(filter(None, map(present.dialect.translate, lacking)))
         lacking, surplus = keep_newer_features(wanted, lacking, surplus)
-    source, own = ([*map(int, each.version.split("."))] for each in (wanted, present))
+    source, own = version_key(wanted.version), version_key(present.version)
     if source > own:
         objects = {row["identity"] for row in target.rows(EXTENSION_OBJECTS)}
         lacking = [

@@ -6,7 +6,6 @@ and rebuilds the other members.
 
 from argparse import Namespace
 
-from storectl.access import replicated
 from storectl.cluster import operations, recording
 from storectl.cluster.operations import ADVANCE_REVISIONS
 from storectl.cluster.refounding import Refounding
@@ -22,7 +21,6 @@ HAS_HISTORY = "SELECT store_internal.history_floor() < compacted_revision FROM s
 def check(session: Session, hint: str = SUPERUSER_HINT) -> None:
     if not session.is_superuser():
         raise CommandError("advancing the store's revisions requires a superuser", hint)
-    replicated.require(session, "advancing the store's revisions")
 
 
 def advance(session: Session, revision: int, options: Namespace) -> None:

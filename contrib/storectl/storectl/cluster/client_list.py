@@ -19,8 +19,8 @@ class Client:
     name: str
 
 
-def of_member(bundle: Bundle, member: Member) -> list[Client] | None:
-    """Return None for a member of release 0.3.  Raises OSError if it does not tell."""
+def of_member(bundle: Bundle, member: Member) -> list[Client]:
+    """Raises OSError if the member does not tell."""
     files = bundle.credentials()
     tls = ssl.create_default_context(cafile=files["sslrootcert"])
     tls.load_cert_chain(files["sslcert"], files["sslkey"])
@@ -34,8 +34,6 @@ def of_member(bundle: Bundle, member: Member) -> list[Client] | None:
             text = response.read().decode(errors="replace")
     except http.client.HTTPException as error:
         raise OSError(str(error)) from None
-    if response.status == http.client.NOT_FOUND:
-        return None
     if response.status != http.client.OK:
         raise OSError(text.strip())
     lines = (line.split("\t") for line in text.split("\n")[1:-1])
@@ -47,7 +45,7 @@ def connected(bundle: Bundle) -> list[Client]:
     clients: list[Client] = []
     for member in bundle.members:
         with suppress(OSError):
-            clients += of_member(bundle, member) or []
+            clients += of_member(bundle, member)
     return clients
 
 

@@ -36,10 +36,6 @@ SAFEGUARDS = {
         'On one member at a time, stop the server, run "pg_checksums --enable" on its data'
         ' directory, and start it again. Then run "storectl verify".',
     ),
-    "old_history_damaged": (
-        "has a history that release 0.3 has corrupted",
-        'See "History corruption in 0.3" in upgrades.md.',
-    ),
 }
 # These describe how a server was installed, and say nothing about its state.
 PERMANENT = ("amcheck_missing", "checksums_off")

@@ -49,6 +49,7 @@ class Node:
 
     @classmethod
     def inspect(cls, session: Session) -> "Node":
+        session.version()  # refuses an extension that is too old
         (facts,) = session.rows(FACTS)
         state = MemberState(facts["name"], Phase.STANDBY if facts["is_standby"] else Phase.UNJOINED)
         node = cls(session, state, facts["instance"], facts["extension"])

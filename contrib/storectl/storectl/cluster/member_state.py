@@ -3,7 +3,6 @@
 from dataclasses import dataclass, field
 from enum import StrEnum
 
-from storectl.cluster import old_releases
 from storectl.database import Session
 from storectl.output import wait_for
 
@@ -56,7 +55,6 @@ class MemberState:
     health: str = "CRITICAL"
     message: str = ""  # for display only
     problems: list[Problem] = field(default_factory=list)
-    has_codes: bool = False  # it is of release 0.4 or later, and so checks and repairs itself
 
     @property
     def is_active(self) -> bool:
@@ -79,7 +77,7 @@ class MemberState:
     @property
     def is_repairing(self) -> bool:
         """A damaged member reports nothing about its repair until the leader has answered."""
-        if not self.has_codes or self.problem("repair_refused", "damage_recurs"):
+        if self.problem("repair_refused", "damage_recurs"):
             return False
         return bool(self.problem("repairing", "repair_waiting", *DAMAGED))
 
@@ -87,15 +85,8 @@ class MemberState:
         return next((problem for problem in self.problems if problem.code in codes), None)
 
 
-def has_codes(session: Session) -> bool:
-    """During an upgrade, a role that was copied from an older member lacks the privilege."""
-    query = "SELECT has_function_privilege(to_regprocedure('store.member_state()'), 'EXECUTE')"
-    return bool(session.value(query))
-
-
 def state_of(session: Session) -> MemberState:
-    is_current = has_codes(session)
-    row = session.rows(QUERY)[0] if is_current else old_releases.read_state(session)
+    (row,) = session.rows(QUERY)
     phase = row["phase"]
     return MemberState(
         name=row["name"] or session.value("SHOW store.node_name") or "-",
@@ -105,14 +96,13 @@ def state_of(session: Session) -> MemberState:
         node_id=row["node_id"],
         leader=row["leader"],
         term=row["term"],
-        protocol=row.get("protocol"),
+        protocol=row["protocol"],
         last_index=row["last_index"] or 0,
         commit_index=row["commit_index"] or 0,
         applied_index=row["applied_index"] or 0,
         health=row["status"],
         message=row["message"],
         problems=[Problem(p["code"], p["members"], p["objects"]) for p in row["problems"]],
-        has_codes=is_current,
     )
 
 

@@ -37,12 +37,15 @@ class Cause(Enum):
         return self in (Cause.TLS, Cause.LOGIN_REFUSED)
 
 
-def ping(parameters: Mapping[str, str]) -> int:
-    conninfo = make_conninfo(**{**parameters, **ANONYMOUS}).encode()
+def call_libpq(conninfo: bytes) -> int:
     if pq.__impl__ == "python":
         return int(pq.PGconn.ping(conninfo))
     # The compiled wrapper keeps the GIL, so a server that hangs would stop the other probes.
     return int(ctypes.CDLL(sys.modules[pq.PGconn.__module__].__file__).PQping(conninfo))
+
+
+def ping(parameters: Mapping[str, str]) -> int:
+    return call_libpq(make_conninfo(**{**parameters, **ANONYMOUS}).encode())
 
 
 def find_cause(parameters: Mapping[str, str], timeout: float) -> Cause:

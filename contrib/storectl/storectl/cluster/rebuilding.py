@@ -49,9 +49,7 @@ def stop_other_cluster(source: Session, target: Session) -> None:
     other = target.cluster_id()
     if other in (None, source.cluster_id()) or state_of(target).is_out:
         return
-    # Versions before 0.3 lack the function, and their hint is to call store.leave().
-    if target.value("SELECT to_regprocedure('store.detach(uuid)')"):
-        target.rows("SELECT store.detach(%s)", other)
+    target.rows("SELECT store.detach(%s)", other)
 
 
 def admit(source: Session, target: Session, timeout: float, *, discard: bool) -> None:

@@ -60,11 +60,8 @@ class RotationChecks:
         if unlisted := ", ".join(sorted(actual - {member.name for member in self.admin.members})):
             hint = 'Add each with "storectl certs NAME=HOST", and run "storectl init" there.'
             raise CommandError(f"{rotation.directory} lacks these members: {unlisted}", hint)
-        self.can_revoke = bool(self.sessions) and all(
-            replicated.is_available(session) for session in self.sessions.values()
-        )
         # After a rotation back to an earlier CA, the members must not refuse that.
-        if self.can_revoke:
+        if self.sessions:
             session = next(iter(self.sessions.values()))
             keys = revocation.revoked_keys(session) & self.new_keys()
             revocation.unrevoke(session, rotation.directory, keys)
@@ -148,13 +145,10 @@ class RotationChecks:
         clients = []
         for member in filter(self.serves_etcd, self.sessions):
             try:
-                found = client_list.of_member(self.admin, member)
+                clients += client_list.of_member(self.admin, member)
             except OSError as error:
                 message = f'could not list the etcd clients of member "{member.name}": {error}'
                 raise CommandError(message, "Repeat the command, or use --allow-cutoff.") from None
-            if found is None:
-                warn(f'member "{member.name}" is too old to tell who its etcd clients are')
-            clients += found or []
         return clients
 
     def check_etcd_clients(self, *, is_forced: bool) -> None:
@@ -177,7 +171,7 @@ class RotationChecks:
 
     def revoke_old_authority(self) -> None:
         """A member that is set up from an outdated directory would trust it again."""
-        if self.can_revoke:
+        if self.sessions:
             session, reason = next(iter(self.sessions.values())), "the CA was rotated"
             revocation.revoke(session, self.rotation.directory, sorted(self.old_keys()), reason)
             replicated.settle(self.sessions.values())

@@ -212,7 +212,6 @@ def revoke(options: Namespace) -> Exit:
     node = max(survey.nodes, key=lambda n: (n.name != name, survey.preference_for(n)), default=None)
     node = node or survey.entry()
     session, reason = node.session, f'"storectl certs --revoke {name}"'[:1000]
-    replicated.require(session, "--revoke")
     members, _ = survey.members_of(node)
     others = [each for member, each in members.items() if member != name]
     if is_admin:

@@ -19,9 +19,8 @@ revokes those too.  "backup" reads everything, and changes nothing.
 
 The cluster replicates these roles and grants, so a majority of the members is
 enough, and backups include them.  Local grants are instead made on each member:
-"peer", those with --local, and all while a member runs release 0.3.
---replicate converts the local grants.  Changes need a superuser, and are safe
-to repeat.
+"peer", and those with --local.  --replicate converts the local grants.  Changes
+need a superuser, and are safe to repeat.
 """
 
 import base64
@@ -241,10 +240,9 @@ def check_already_revoked(members: Members, unwanted: Grant) -> None:
     role, sessions = unwanted.role, members.sessions.values()
     if not any(local.has_role(session, role) for session in sessions):
         raise CommandError(f'role "{role}" does not exist', 'See "storectl grant --list".')
-    held = set(replicated.grants(members.entry) if replicated.has_objects(members.entry) else ())
+    held = set(replicated.grants(members.entry))
     for session in sessions:
-        if session.version() not in ("0.1", "0.2"):
-            held |= conversion.local_grants(session)
+        held |= conversion.local_grants(session)
     message = f'role "{role}" has no such grant'
     if wider := sorted(str(grant) for grant in held if grant.covers(unwanted)):
         hint = f'To revoke that one, run "storectl grant {wider[0]} --revoke".'
@@ -261,8 +259,6 @@ def change_locally(members: Members, function: str, scope: dict[str, object]) ->
     password = read_password() if options.password_stdin else None
     verifier = password and make_verifier(members.entry, role, password)
     creates = options.create or options.password_stdin
-    for name, session in sessions.items():
-        local.check_function(session, name, function)
     if not options.revoke:
         local.check_role(sessions, role, creates=creates)
     if password:
@@ -346,7 +342,7 @@ def can_replicate(members: Members) -> bool:
     inherits = entry.value("SELECT rolinherit FROM pg_roles WHERE rolname = %s", options.role)
     is_local = options.local or options.access == "peer" or replicated.is_reserved(options.role)
     is_usable = options.revoke or inherits is not False
-    return not is_local and is_usable and replicated.is_available(entry)
+    return not is_local and is_usable
 
 
 def change(options: Namespace) -> Exit:
@@ -354,10 +350,10 @@ def change(options: Namespace) -> Exit:
     members = Members(options)
     if not can_replicate(members):
         if options.access == "backup":
-            hint = "It needs release 0.4 on all members, and an ordinary role."
+            hint = "It needs an ordinary role."
             raise CommandError('"backup" cannot be a local grant', hint)
         is_expected = options.local or options.revoke or options.access == "peer"
-        if not is_expected and replicated.is_available(members.entry):
+        if not is_expected:
             warn(f'the grant is local, because "{options.role}" is reserved or has NOINHERIT')
         return change_locally(members, function, scope)
     if not members.entry.is_superuser():
@@ -376,7 +372,6 @@ def change(options: Namespace) -> Exit:
 
 def drop(options: Namespace) -> Exit:
     members = Members(options)
-    replicated.require(members.entry, "--drop")
     members.entry.rows("SELECT store.barrier()")
     record = replicated.find_role(members.entry, options.role)
     if record and record["tenant_prefix"]:
@@ -415,13 +410,11 @@ def list_local(session: Session) -> list[tuple[Grant, str]]:
 def show(options: Namespace) -> Exit:
     """Only a superuser can see the local grants."""
     session = connect(options)
-    logins, found = {}, []
-    if replicated.has_objects(session):
-        if not session.is_serving():
-            warn("this member has no quorum, so the list may be outdated")
-        logins = {row["name"]: row["login"] for row in session.rows("TABLE store.roles")}
-        found = [(grant, "replicated") for grant in replicated.grants(session)]
-    if session.is_superuser() and session.version() not in ("0.1", "0.2"):
+    if not session.is_serving():
+        warn("this member has no quorum, so the list may be outdated")
+    logins = {row["name"]: row["login"] for row in session.rows("TABLE store.roles")}
+    found = [(grant, "replicated") for grant in replicated.grants(session)]
+    if session.is_superuser():
         found += list_local(session)
     found += [(Grant(name, ""), "") for name in logins.keys() - {grant.role for grant, _ in found}]
     rows = [
@@ -442,7 +435,6 @@ def show(options: Namespace) -> Exit:
 
 def replicate(options: Namespace) -> Exit:
     members = Members(options)
-    replicated.require(members.entry, "--replicate")
     if not members.entry.is_superuser():
         raise CommandError("converting grants requires a superuser", SUPERUSER_HINT)
     if absent := members.unreachable + members.missing():

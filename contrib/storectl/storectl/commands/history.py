@@ -35,7 +35,6 @@ from storectl.history.subject import (
     TIME_HELP,
     HistoryCatalog,
     Target,
-    has_origin_rules,
     resolve_target,
     resolve_time,
 )
@@ -139,7 +138,7 @@ def has_keys(session: Session, kind: str) -> bool:
 
 
 def visible_origins(session: Session, target: Target, origin: str | None) -> list[str]:
-    """Return where the role sees a state of the object.  Grants of 0.2 lack some tables."""
+    """Return where the role sees a state of the object."""
     identity = (target.kind.group, target.stored_kinds, target.namespace, target.name)
     found = {
         row["origin"]
@@ -153,8 +152,7 @@ def visible_origins(session: Session, target: Target, origin: str | None) -> lis
 
 def history_start(session: Session, origin: str | None) -> Fragment:
     """Return the call for the kind k."""
-    argument = ", %(origin)s" if has_origin_rules(session) else ""
-    return bind(session, f"store.history_start(k{argument})", origin=origin)
+    return bind(session, "store.history_start(k, %(origin)s)", origin=origin)
 
 
 def changed_fields(

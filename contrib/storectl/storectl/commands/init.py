@@ -115,8 +115,7 @@ def find_database(server: Server, name: str) -> Session | None:
         hint = 'Choose another database with "storectl certs --database".'
         raise CommandError(f'database "{name}" has encoding {encoding}, not UTF8', hint)
     session = server.connect(name)
-    if session.version() == "0.1":
-        raise CommandError("the extension is at version 0.1", "Run ALTER EXTENSION store UPDATE.")
+    session.version()  # refuses an extension that is too old, before anything is changed
     return session
 
 

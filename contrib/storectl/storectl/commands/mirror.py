@@ -121,10 +121,7 @@ def run(options: Namespace) -> Exit:
     if options.kubeconfig and options.cutover:
         message = "a mirror of an API server cannot be cut over"
         raise CommandError(message, "Mirror the cluster's etcd to migrate it.", Exit.USAGE)
-    session = connect(options)
-    with closing(session.connection):
-        if not session.value("SELECT to_regclass('store.mirrors')"):
-            raise CommandError("mirroring requires version 0.2 of the extension store")
+    connect(options).connection.close()  # fail now, because a mirror retries once it runs
     if options.status:
         return status(options)
     if options.kubeconfig:

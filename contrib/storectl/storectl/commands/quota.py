@@ -12,8 +12,8 @@ import os
 from argparse import ArgumentParser, Namespace
 
 from storectl import arguments
-from storectl.database import Session, connect
-from storectl.errors import CommandError, Exit
+from storectl.database import connect
+from storectl.errors import Exit
 from storectl.output import Table, printable, report, warn
 
 HEADER = ("PREFIX", "KEYS", "MAX KEYS", "SIZE", "MAX SIZE", "STATUS")
@@ -39,20 +39,12 @@ def configure(parser: ArgumentParser) -> None:
         arguments.define(action, run)
 
 
-def open_session(options: Namespace) -> Session:
-    session = connect(options)
-    if session.version() in ("0.1", "0.2"):
-        hint = "Run ALTER EXTENSION store UPDATE on all members."
-        raise CommandError("quotas require version 0.3 of the extension", hint)
-    return session
-
-
 def set_quota(options: Namespace) -> Exit:
     """Count the keys with a prefix, and replace their limits."""
     arguments.warn_of_wide_prefix(options.prefix)
     limits = {"max_keys": options.max_keys, "max_size": options.max_size}
     query = "SELECT store.set_quota(%s, %s, %s)"
-    session = open_session(options)
+    session = connect(options)
     previous = session.rows(ONE_QUOTA, options.prefix)
     session.rows(query, options.prefix, *limits.values())
     for name, limit in limits.items():
@@ -70,7 +62,7 @@ def set_quota(options: Namespace) -> Exit:
 
 def list_quotas(options: Namespace) -> Exit:
     """Show each prefix's keys and bytes against its limits."""
-    rows = open_session(options).rows(QUOTAS)
+    rows = connect(options).rows(QUOTAS)
     names = [title.lower().replace(" ", "_") for title in HEADER]
     report(options, rows, Table().format([HEADER, *([row[n] for n in names] for row in rows)]))
     return Exit.OK
@@ -78,7 +70,7 @@ def list_quotas(options: Namespace) -> Exit:
 
 def remove_quota(options: Namespace) -> Exit:
     """Stop counting and limiting a prefix.  Its keys stay."""
-    existed = open_session(options).value("SELECT store.remove_quota(%s)", options.prefix)
+    existed = connect(options).value("SELECT store.remove_quota(%s)", options.prefix)
     if not existed:
         warn('there is no such quota; "storectl quota list" shows the prefixes')
     report(options, {"removed": existed}, "removed" if existed else "nothing to remove")

@@ -23,7 +23,7 @@ from functools import partial
 import psycopg
 
 from storectl import arguments
-from storectl.access import replicated, revocation
+from storectl.access import revocation
 from storectl.cluster import access, member_list, operations, rebuilding, recording
 from storectl.cluster.member_state import state_of
 from storectl.cluster.operations import RecoveryRecord
@@ -185,19 +185,10 @@ def stakes(chosen: Plan, found: Inventory) -> object:
     return chosen.source.address, consequence(chosen), lost, set(found.failures)
 
 
-def can_detach(node: Replica) -> bool:
-    return bool(node.session.value("SELECT to_regprocedure('store.detach(uuid)')"))
-
-
 def stop(chosen: Plan) -> bool:
     """Freeze the data that is compared, and tell whether a node was stopped."""
     nodes = [*chosen.rebuilt, *([chosen.source] if chosen.founds else [])]
     nodes = [node for node in nodes if node.is_active and not plan.follows(chosen.source, node)]
-    for node in nodes:
-        if node.serves and not can_detach(node):
-            hint = "Run ALTER EXTENSION store UPDATE there, and repeat the command."
-            raise CommandError(f'"{node.name}" serves another cluster, and cannot be stopped', hint)
-    nodes = [node for node in nodes if can_detach(node)]
     for node in nodes:
         node.session.run_long(f'stopping "{node.name}"', "SELECT store.detach(%s)", node.cluster_id)
     return bool(nodes)
@@ -209,11 +200,7 @@ def show_founding_notice(notice: str) -> None:
 
 
 def found_cluster(source: Replica, timeout: float) -> None:
-    query = "SELECT store.restore_as_new_cluster()"
-    if can_detach(source):
-        query = "SELECT store.force_new_cluster()"
-    elif source.is_active:
-        query = "SELECT store.recover_without_quorum(cluster_id) FROM store.status"
+    query = "SELECT store.force_new_cluster()"
     source.session.show_notices_with(show_founding_notice)
     source.session.run_long(f'founding a new cluster on "{source.name}"', query)
     wait_for(partial(not_serving, source.session), timeout)
@@ -293,8 +280,7 @@ def verify(chosen: Plan, found: Inventory, request: Request) -> dict[str, str]:
             raise CommandError(f'could not verify "{row["member"]}": {row["problem"]}', hint)
     recording.record(session, request.login.certs, is_new=True)
     # The kept member may be older than a revocation.
-    if replicated.is_available(session):
-        revocation.repeat_recorded(session, request.login.bundle)
+    revocation.repeat_recorded(session, request.login.bundle)
     for node in found.nodes:
         if chosen.given_up:
             operations.write(node.session, refounding=None, restore_arguments=None)

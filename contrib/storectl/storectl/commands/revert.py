@@ -24,7 +24,6 @@ from storectl.history.subject import (
     TIME_HELP,
     Target,
     add_target,
-    objects_at,
     resolve_target,
     resolve_time,
     revision_at,
@@ -51,6 +50,7 @@ MOMENT = """
     FROM CAST(%s AS timestamptz) AS at
 """
 
+OBJECTS_AT = "store.objects_at(%(revision)s::bigint, %(kind)s, %(origin)s)"
 STORED = f"""
     SELECT value, mod_revision FROM store.keys
     WHERE origin = %(origin)s AND {IS_TARGET} AND mod_revision <= %(revision)s
@@ -65,10 +65,10 @@ UPDATE = f"""
     SET object = past.object - 'status' || jsonb_build_object('metadata',
             (live.object -> 'metadata') - 'labels' - 'annotations' || coalesce(
                 (SELECT jsonb_object_agg(key, value) FROM jsonb_each(past.object -> 'metadata')
-                WHERE key IN ('labels', 'annotations')), '{{{{}}}}'))
+                WHERE key IN ('labels', 'annotations')), '{{}}'))
         || CASE WHEN live.object ? 'status'
-            THEN jsonb_build_object('status', live.object -> 'status') ELSE '{{{{}}}}' END
-    FROM (SELECT api_group, version, kind, namespace, name, object FROM {{objects_at}}
+            THEN jsonb_build_object('status', live.object -> 'status') ELSE '{{}}' END
+    FROM (SELECT api_group, version, kind, namespace, name, object FROM {OBJECTS_AT}
         WHERE origin = 'sql' AND {IS_TARGET}) AS past
     WHERE (live.api_group, live.version, live.kind, live.name, live.resource_version)
             = (past.api_group, past.version, past.kind, past.name, %(expected)s)
@@ -79,11 +79,8 @@ UPDATE = f"""
 
 class SqlObject:
     def __init__(self, session: Session, target: Target, past: Object, revision: int) -> None:
-        if not session.value("SELECT to_regclass('store.writable_resources')"):
-            raise CommandError("revert requires version 0.3 of the extension store")
         self.session = session
         self.key = (target.kind.name, target.name, target.namespace or None, past["apiVersion"])
-        self.update = UPDATE.format(objects_at=objects_at(session))
         self.parameters = identity(target) | {"revision": revision, "origin": "sql"}
         self.parameters["kind"] = target.kind.name
 
@@ -95,7 +92,7 @@ class SqlObject:
     def write(self, live: Object, *, dry_run: bool) -> Object:
         expected = {"expected": int(live["metadata"]["resourceVersion"])}
         self.session.rows("BEGIN ISOLATION LEVEL READ COMMITTED")
-        rows = self.session.named_rows(self.update, self.parameters | expected)
+        rows = self.session.named_rows(UPDATE, self.parameters | expected)
         try:
             self.session.rows("ROLLBACK" if dry_run else "COMMIT")
         except SerializationFailure:
@@ -114,7 +111,7 @@ def configure(parser: ArgumentParser) -> None:
 
 
 def states_at(session: Session, target: Target, origin: str, revision: int) -> list[Object]:
-    query = f"SELECT object FROM {objects_at(session)} WHERE origin = %(origin)s AND {IS_TARGET}"
+    query = f"SELECT object FROM {OBJECTS_AT} WHERE origin = %(origin)s AND {IS_TARGET}"
     return [
         row["object"]
         for kind in target.stored_kinds[: 1 if origin == "sql" else 2]

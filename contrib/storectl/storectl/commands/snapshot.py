@@ -138,9 +138,6 @@ def show(options: Namespace, file: SnapshotFile) -> Exit:
 
 def download(session: Session, *, with_history: bool) -> Iterator[bytes]:
     function = "store.snapshot_with_history()" if with_history else "store.snapshot()"
-    if with_history and not session.value("SELECT to_regprocedure(%s)", function):
-        hint = "Run ALTER EXTENSION store UPDATE, or omit --history."
-        raise CommandError("saving the history requires version 0.3 of the extension", hint)
     with session.transaction():
         session.rows(f"DECLARE chunks NO SCROLL CURSOR FOR SELECT {function}")
         while chunk := session.value("FETCH chunks"):
@@ -159,7 +156,7 @@ def check_cluster(options: Namespace, file: SnapshotFile) -> None:
 
 def warn_of_local_grants(session: Session) -> None:
     with suppress(psycopg.errors.InsufficientPrivilege):
-        if replicated.is_available(session) and (roles := session.value(LOCAL_GRANTEES)):
+        if roles := session.value(LOCAL_GRANTEES):
             warn(f'a snapshot lacks the local grants of: {roles}; see "storectl grant --replicate"')
 
 
@@ -174,9 +171,7 @@ def save_from(session: Session, options: Namespace, path: Path) -> SnapshotFile:
     else:
         chunks = with_progress("saved", download(session, with_history=options.history))
     with backup_files.received(path if is_dated else path.parent, chunks) as file:
-        # A server of release 0.2 does not name its cluster in the file.
-        new = replace(file, cluster_id=file.cluster_id or session.cluster_id())
-        check_cluster(options, new)
+        check_cluster(options, file)
         if options.format == "etcd":
             from storectl.backup.etcd_format import writing  # protobuf is slow to import
 
@@ -186,7 +181,7 @@ def save_from(session: Session, options: Namespace, path: Path) -> SnapshotFile:
         if options.history:
             integrity.require(session, integrity.PEERS)
         saved = replace(file, path=path / backup_files.dated_name(file) if is_dated else path)
-        backup_files.publish(new, saved.path)
+        backup_files.publish(file, saved.path)
     return saved
 
 
@@ -206,10 +201,8 @@ def save(options: Namespace) -> Exit:
     if options.prefix and options.history:
         raise CommandError("the snapshot of a prefix cannot have the history", code=Exit.USAGE)
     saved = integrity.on_any_member(options, partial(save_from, options=options, path=path))
-    if is_dated and saved.cluster_id:
+    if is_dated:
         backup_files.prune(saved, path, options.keep)
-    elif is_dated:
-        warn("no snapshots were deleted, because those of release 0.2 do not name their cluster")
     if options.metrics_file:
         backup_files.write_metrics(options.metrics_file, saved)
     return show(options, saved)
@@ -263,13 +256,8 @@ def seen_revision(file: SnapshotFile, options: Namespace) -> int:
 
 def load(job: Refounding, file: SnapshotFile, options: Namespace) -> None:
     job.check_reachable()
-    if file.is_of_etcd or options.after_revision:
-        feature = "restoring a snapshot of etcd" if file.is_of_etcd else "--after-revision"
-        replicated.require(job.founder, feature)
     path = str(options.file) if options.on_server else upload(job.founder, file)
-    query = "SELECT store.restore_snapshot(%s, %s)"
-    if replicated.has_objects(job.founder):
-        query = f"SELECT store_internal.restore_snapshot(%s, %s, {seen_revision(file, options):d})"
+    query = f"SELECT store_internal.restore_snapshot(%s, %s, {seen_revision(file, options):d})"
     try:
         job.founder.run_long("checking the snapshot", query, path, True)
     except psycopg.Error:
@@ -327,8 +315,6 @@ def refuse_replaced(job: Refounding, options: Namespace) -> None:
 def restore_access(job: Refounding, file: SnapshotFile, options: Namespace) -> None:
     """Say what the operator has to do before clients can connect."""
     founder = job.founder
-    if not replicated.is_available(founder):
-        return
     bundle = options.certs and Bundle.load(options.certs)
     revocation.repeat_recorded(founder, bundle)
     if bundle and not bundle.authority:

@@ -55,7 +55,7 @@ CERTIFICATES = """
     FROM (SELECT min(not_after), max(not_after) FROM store.certificates GROUP BY file, subject)
         AS c (first, last)
 """
-MAY_READ_CHECK = "SELECT has_table_privilege(to_regclass('store.integrity'), 'SELECT')"
+MAY_READ_CHECK = "SELECT has_table_privilege('store.integrity', 'SELECT')"
 LAST_CHECK = """
     SELECT to_json(last_check) AS last_check,
         (extract(epoch FROM greatest(now() - last_check, '0')) / 60)::int AS check_age_minutes
@@ -74,7 +74,8 @@ def choose_timeout(options: Namespace) -> float:
         if not 0 < options.timeout <= MAX_TIMEOUT:
             raise CommandError(f"--timeout must be between 0 and {MAX_TIMEOUT}", code=Exit.USAGE)
         return float(options.timeout)
-    text = conninfo_to_dict(options.dsn).get("connect_timeout") or os.getenv("PGCONNECT_TIMEOUT", "")
+    given = conninfo_to_dict(options.dsn)
+    text = given.get("connect_timeout") or os.getenv("PGCONNECT_TIMEOUT", "")
     return min(int(text) or MAX_TIMEOUT, MAX_TIMEOUT) if text.isdecimal() else DEFAULT_TIMEOUT
 
 
@@ -82,7 +83,7 @@ def read_details(session: Session) -> Row:
     (details,) = session.rows(DETAILS)
     for row in session.rows(LAST_CHECK) if session.value(MAY_READ_CHECK) else []:
         details |= row
-    return details if details["version"] == "0.1" else details | session.rows(CERTIFICATES)[0]
+    return details | session.rows(CERTIFICATES)[0]
 
 
 def connection_hint(survey: Survey, commands: Commands) -> str | None:

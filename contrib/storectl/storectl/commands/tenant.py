@@ -88,7 +88,6 @@ class Tenant:
         self.session = node.session
         if not self.session.is_superuser():
             raise CommandError("changing tenants requires a superuser", SUPERUSER_HINT)
-        replicated.require(self.session, '"storectl tenant"')
         self.members = survey.members_of(node)[0]
         if not (survey.bundle and survey.bundle.authority):
             hint = 'Use --certs with the "admin" directory, where "storectl certs" has made it.'
@@ -275,8 +274,6 @@ def usage(session: Session) -> dict[bytes, Row]:
 def list_tenants(options: Namespace) -> Exit:
     """Show each tenant's prefix, and its usage against its limits."""
     session = connect(options)
-    if not replicated.has_objects(session):
-        replicated.require(session, '"storectl tenant"')
     try:
         names = {bytes(row["tenant_prefix"]): row["name"] for row in session.rows(TENANTS)}
         query = "SELECT decode(prefix, 'escape') AS prefix, keys, max_keys, bytes, max_bytes"

@@ -75,8 +75,7 @@ def call(session: Session, method: str, /, **fields: object) -> Message:
 
 def await_deletion(session: Session, prefix: bytes) -> None:
     """A large deletion commits even if its client has left.  Until then, reads return its keys."""
-    if session.version() not in ("0.1", "0.2"):
-        call(session, "Deletion/AwaitDeletion", key=prefix or b"\0", range_end=prefix_end(prefix))
+    call(session, "Deletion/AwaitDeletion", key=prefix or b"\0", range_end=prefix_end(prefix))
 
 
 class EtcdCalls:

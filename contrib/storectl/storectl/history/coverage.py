@@ -8,7 +8,6 @@ from datetime import datetime
 from storectl.database import Session
 from storectl.history.changes import DELAY
 from storectl.history.query import Query, bind, can_select
-from storectl.history.subject import has_origin_rules
 from storectl.visibility import Access, Scope, Visibility
 
 MAX_NAMED = 8  # kinds, or gaps, in a warning
@@ -29,19 +28,16 @@ PRESENT = """
 """
 # A history that was never compacted starts at revision 0, and lacks nothing.
 START = """
-    SELECT start FROM store.history_start(%(kind)s{origin}) AS start
-    WHERE store.revision_at(start, %(kind)s{origin}) > 0
+    SELECT start FROM store.history_start(%(kind)s, %(origin)s) AS start
+    WHERE store.revision_at(start, %(kind)s, %(origin)s) > 0
 """
-EXCEPTED = """
-    SELECT DISTINCT jsonb_array_elements_text(nullif(to_jsonb(r) -> 'except_kinds', 'null')) AS kind
-    FROM store.retention AS r
-"""
+EXCEPTED = "SELECT DISTINCT unnest(except_kinds) AS kind FROM store.retention"
 MIRRORED = "SELECT prefix, array_agg(kind) AS kinds FROM store.mirror_kinds GROUP BY 1 ORDER BY 1"
-# Before 0.4, the view has no parts.
+# A gap without parts concerns all kinds.
 GAPS = """
     SELECT prefix, part.*
     FROM store.mirror_gaps AS g, jsonb_to_recordset(coalesce(
-        nullif(to_jsonb(g) -> 'parts', 'null'),
+        g.parts,
         jsonb_build_array(to_jsonb(g) || jsonb_build_object(
             'first', lower(revisions), 'following', upper(revisions)))))
         AS part (reason text, since timestamptz, until timestamptz, first bigint, following bigint,
@@ -139,8 +135,7 @@ def has_mirror(session: Session, origins: set[str]) -> bool:
 
 
 def unmirrored_warnings(session: Session, query: Query, origins: set[str]) -> Iterator[str]:
-    view = session.value("SELECT to_regclass('store.mirror_kinds')")
-    if not (view and can_select(session, view)):
+    if not can_select(session, "store.mirror_kinds"):
         return
     wanted = {
         kind
@@ -230,10 +225,9 @@ class Retention:
             skipped = [kind for _, kind in query.skipped_kinds]
             named += [row["kind"] for row in session.rows(EXCEPTED) if row["kind"] not in skipped]
         scopes = {*known, *((origin, kind) for origin in origins for kind in named)}
-        statement = START.format(origin=", %(origin)s" * has_origin_rules(session))
         self.missing_before: dict[tuple[str | None, str | None], datetime | None] = {}
         for origin, kind in scopes:
-            start = session.value(str(bind(session, statement, kind=kind, origin=origin)))
+            start = session.value(str(bind(session, START, kind=kind, origin=origin)))
             is_late = start and (query.since is None or start > query.since)
             self.missing_before[origin, kind] = start if is_late else None
 

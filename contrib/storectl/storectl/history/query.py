@@ -64,5 +64,4 @@ class Query:
 
 
 def can_select(session: Session, table: str) -> bool:
-    """Grants of 0.2 lack the tables of other origins."""
     return bool(session.value("SELECT has_table_privilege(%s, 'SELECT')", table))

@@ -79,25 +79,12 @@ def warn_of_missing_zone(session: Session, text: str | None) -> None:
         warn(f'"{text}" has no time zone; the server reads it as {moment}')
 
 
-def has_origin_rules(session: Session) -> bool:
-    """Before version 0.3, the history functions have no argument for the origin."""
-    return bool(session.value("SELECT to_regprocedure('store.history_start(text, text)')"))
-
-
 def revision_at(session: Session, time: str | None, kind: str | None, origin: str) -> int:
-    values = [time, kind, origin][: 3 if has_origin_rules(session) else 2]
-    places = ", ".join(["%s"] * len(values))
-    return int(session.value(f"SELECT store.revision_at({places})", *values))
-
-
-def objects_at(session: Session) -> str:
-    """Return the call, with the parameters "revision", "kind" and "origin"."""
-    origin = ", %(origin)s" if has_origin_rules(session) else ""
-    return f"store.objects_at(%(revision)s::bigint, %(kind)s{origin})"
+    return int(session.value("SELECT store.revision_at(%s, %s, %s)", time, kind, origin))
 
 
 def first_revision(session: Session, kind: str | None, origin: str) -> int:
     """Return the revision from which the history of a kind, or of all kinds, is complete."""
-    scope = "%(kind)s, %(origin)s" if has_origin_rules(session) else "%(kind)s"
+    scope = "%(kind)s, %(origin)s"
     query = f"SELECT store.revision_at(store.history_start({scope}), {scope}) AS revision"
     return int(session.named_rows(query, {"kind": kind, "origin": origin})[0]["revision"])

@@ -41,16 +41,10 @@ def configure_session(session: Session, options: Namespace) -> str:
     """Return the level of validation."""
     default = session.value("SELECT setting FROM pg_settings WHERE name = 'store.validation'")
     level = LEVELS[options.validate or ("strict" if default == "strict" else "strings")]
-    if default is not None:
-        mode = "off" if options.server_side else "on"
-        session.preamble = (
-            f"SET LOCAL store.validation = '{level}'; SET LOCAL store.client_side_apply = {mode};"
-        )
-    elif level == "strict":
-        hint = "Upgrade the server, or omit --validate."
-        raise CommandError("--validate requires a server of release 0.3", hint)
-    elif level != "ignore":
-        warn("built-in kinds are not validated, because the server is older than release 0.3")
+    mode = "off" if options.server_side else "on"
+    session.preamble = (
+        f"SET LOCAL store.validation = '{level}'; SET LOCAL store.client_side_apply = {mode};"
+    )
     return level
 
 

@@ -13,7 +13,6 @@ from contextlib import suppress
 import psycopg
 
 from storectl import integrity
-from storectl.access import replicated
 from storectl.backup.tenant.leases import Choice, kept_alive
 from storectl.database import Session
 from storectl.errors import CommandError
@@ -223,11 +222,8 @@ class Cutover:
 
     def prepare(self) -> None:
         """Whatever can refuse the cutover comes before it pauses the mirror."""
-        options, session = self.follower.options, self.target.session
+        options = self.follower.options
         header = self.source.header(self.follower.prefix)
-        # Other roles may be unable to read the protocol version.
-        if session.is_superuser() or not replicated.has_objects(session):
-            replicated.require(session, "a cutover")
         self.follower.check()
         self.is_exact = compaction.decide(self.target, options)
         if users.are_copied(self.source, options):

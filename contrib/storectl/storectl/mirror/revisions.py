@@ -5,7 +5,6 @@ Advancing them rebuilds the other members, so it is best done before the first c
 
 from argparse import Namespace
 
-from storectl.access import replicated
 from storectl.cluster import advancing
 from storectl.cluster.survey import check_unfinished
 from storectl.database import Session
@@ -59,8 +58,7 @@ def resume(session: Session, options: Namespace) -> None:
 
 def is_unused(target: Target) -> bool:
     session = target.session
-    is_possible = session.is_superuser() and replicated.is_available(session)
-    return target.first_revision == 1 and is_possible and bool(session.value(IS_UNUSED))
+    return target.first_revision == 1 and session.is_superuser() and bool(session.value(IS_UNUSED))
 
 
 def prepare(target: Target, revision: int, options: Namespace) -> None:

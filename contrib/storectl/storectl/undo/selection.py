@@ -64,8 +64,7 @@ def origins_of(session: Session, target: Target, options: Namespace) -> list[str
 def mirrored_kinds(session: Session) -> dict[str, set[tuple[str, str]]]:
     """Return the groups and kinds that each origin's API mirror copies now."""
     found: dict[str, set[tuple[str, str]]] = {}
-    view = session.value("SELECT to_regclass('store.mirror_kinds')")
-    if view and can_read(session, view):
+    if can_read(session, "store.mirror_kinds"):
         for row in session.rows("TABLE store.mirror_kinds"):
             origin = row["prefix"].removesuffix("/")
             found.setdefault(origin, set()).add((row["api_group"], row["kind"]))

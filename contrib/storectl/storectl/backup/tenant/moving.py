@@ -6,7 +6,6 @@ The tenant's clients know that store's revisions and versions, so these must not
 from argparse import Namespace
 from collections.abc import Iterator
 
-from storectl.access import replicated
 from storectl.backup import formats
 from storectl.backup.records import Key
 from storectl.backup.snapshot_file import SnapshotFile
@@ -62,8 +61,6 @@ def keys_of(file: SnapshotFile, prefix: bytes) -> Iterator[Key]:
 
 def outdated_keys(session: Session, file: SnapshotFile, prefix: bytes) -> set[bytes]:
     """An equal value is not enough: the key may have been changed and changed back elsewhere."""
-    if not replicated.has_objects(session):
-        return set()
     live = stamps_of(session, prefix)
     return {
         key.key
@@ -94,9 +91,8 @@ def check_stamps(session: Session, prefix: bytes, wanted: list[stamps.Stamps]) -
 
 def finish(session: Session, file: SnapshotFile, options: Namespace, written: set[bytes]) -> None:
     """Restore the versions, and refuse the other store's revisions."""
-    if replicated.has_objects(session):
-        calls = EtcdCalls(Session(session.parameters))
-        wanted = list(earlier_stamps(session, file, options.prefix, written))
-        stamps.apply(calls, wanted)
-        check_stamps(session, options.prefix, wanted)
+    calls = EtcdCalls(Session(session.parameters))
+    wanted = list(earlier_stamps(session, file, options.prefix, written))
+    stamps.apply(calls, wanted)
+    check_stamps(session, options.prefix, wanted)
     resumption.forbid(session, options.prefix, seen_revision(file, options))

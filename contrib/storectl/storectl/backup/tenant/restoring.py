@@ -163,11 +163,10 @@ def check_quota(quota: Message, plan: Plan) -> None:
 
 
 def check_quotas(session: Session, plan: Plan, prefix: bytes) -> None:
-    if session.version() not in ("0.1", "0.2"):
-        response = call(session, "Quota/QuotaList", key=prefix, range_end=prefix_end(prefix))
-        for quota in response.quotas:
-            if prefix.startswith(quota.prefix) or quota.prefix.startswith(prefix):
-                check_quota(quota, plan)
+    response = call(session, "Quota/QuotaList", key=prefix, range_end=prefix_end(prefix))
+    for quota in response.quotas:
+        if prefix.startswith(quota.prefix) or quota.prefix.startswith(prefix):
+            check_quota(quota, plan)
 
 
 def check_mirrors(session: Session, keys: list[bytes]) -> None:

@@ -84,8 +84,6 @@ def current(session: Session, prefix: bytes, revision: int) -> Iterator[Key | Le
 
 def cluster_id_of(session: Session) -> str | None:
     """Unlike store.status, this needs only a grant on keys."""
-    if session.version() in ("0.1", "0.2"):
-        return session.cluster_id()
     return str(call(session, "Identity/ClusterId").id)
 
 

@@ -9,7 +9,6 @@ from uuid import UUID
 import psycopg
 
 from storectl import integrity
-from storectl.cluster import old_releases
 from storectl.cluster.discovery import Node, Probe
 from storectl.cluster.member_list import Address, is_connected
 from storectl.cluster.member_state import UNDECIDED, MemberState, Phase, settled_state_of
@@ -97,10 +96,6 @@ def check_usable(node: Node) -> None:
     if node.state.phase == Phase.STANDBY:
         hint = "When it has replayed the WAL that you want, call pg_promote() there. Or stop it."
         raise CommandError(f'"{node.name}" is a standby', hint, Exit.UNAVAILABLE)
-    if node.session.version() == "0.1":  # it can neither export its grants nor rejoin
-        hint = "Install this release there, restart it, and run ALTER EXTENSION store UPDATE."
-        message = f'"{node.name}" has version 0.1 of the extension; recovery needs 0.2'
-        raise CommandError(message, hint)
 
 
 def unsettled(survey: Survey) -> str | None:
@@ -163,14 +158,11 @@ def find_corruption(node: Replica, timeout: float) -> str | None:
         nonlocal problem
         node.state = settled_state_of(node.session, timeout)
         try:
-            if node.state.has_codes:
-                problem = integrity.find_damage(node.session, integrity.STATE_AND_HISTORY)
-                node.bad_indexes = integrity.find_damaged_indexes(node.session) if problem else []
-                node.has_only_bad_history = bool(
-                    problem and not integrity.find_damage(node.session, integrity.STATE)
-                )
-            elif not old_releases.tables_are_intact(node.session, node.state.phase):
-                problem = "its tables do not match its applied log entries"
+            problem = integrity.find_damage(node.session, integrity.STATE_AND_HISTORY)
+            node.bad_indexes = integrity.find_damaged_indexes(node.session) if problem else []
+            node.has_only_bad_history = bool(
+                problem and not integrity.find_damage(node.session, integrity.STATE)
+            )
         except psycopg.Error as error:
             if error.sqlstate in ("40001", "55000"):  # it has compacted or detached meanwhile
                 return describe(error)
@@ -186,10 +178,9 @@ def find_corruption(node: Replica, timeout: float) -> str | None:
 
 
 def is_detaching(node: Replica, timeout: float) -> bool:
-    """A finding takes a member out of service, unless release 0.3 has caused it."""
+    """A finding takes a member out of service."""
     node.state = state = settled_state_of(node.session, timeout)
-    stays = state.problem("repairing", "old_history_damaged")
-    return state.has_codes and state.is_active and not stays
+    return state.is_active and not state.problem("repairing")
 
 
 def examine(node: Replica, timeout: float) -> None:
