@@ -8,10 +8,10 @@ import unittest
 from pathlib import Path
 
 from storectl.bundle import Bundle
+from storectl.commands.modernize import merge_hidden
 from storectl.host.settings_files import SettingsFiles, format_settings, read_settings
 from storectl.errors import CommandError
 from storectl.host.server import Server, check_shell_safe
-from storectl.host.tuning import merge_hidden
 
 WRITTEN = rb"""
 my.letters = 'a\tb\nc\rd\be\ff\qg'

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 #
 # debian_layout.sh DIRECTORY
-#	  Sets up a Debian member with the storectl 0.2 in DIRECTORY, and repeats init with this one.
+#	  Sets up a Debian member with the storectl 0.2 in DIRECTORY, and converts it with this one.
 #
 # Run it under with_installations.
 #
@@ -38,7 +38,11 @@ expect 'type of the old store.conf' "$(stat -c %F "$old/store.conf")" 'regular f
 sql "SELECT store.put('{\"apiVersion\": \"v1\", \"kind\": \"A\",
 	\"metadata\": {\"name\": \"kept\"}}')"
 
+! storectl init certs/a --yes 2>refusal || die 'init accepted the old layout'
+grep -q 'storectl modernize' refusal || die "init did not name the command: $(<refusal)"
+
 for run in 1 2; do
+	storectl modernize
 	storectl init certs/a --yes
 	for name in store.conf store-certs; do
 		expect "run $run, link $name" "$(readlink "$old/$name")" "$new/$name"

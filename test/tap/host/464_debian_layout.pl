@@ -1,4 +1,4 @@
-# Repeating init moves the files of a Debian member that storectl 0.2 set up.
+# "storectl modernize" moves the files of a Debian member that storectl 0.2 set up.
 
 use strict;
 use warnings;

@@ -37,9 +37,7 @@ def advance(session: Session, revision: int, options: Namespace) -> None:
 
 def interrupted(session: Session) -> int | None:
     """Return the revision of an advance that was confirmed and has not finished."""
-    records = operations.read(session)
-    plan = records.refounding
+    plan = operations.read(session).refounding
     if not plan or plan.finished_id or plan.purpose != ADVANCE_REVISIONS:
         return None
-    # Release 0.3 recorded none.
-    return next((int(word) for word in records.restore_arguments if word.isdecimal()), 0)
+    return int(plan.arguments[0])

@@ -4,8 +4,6 @@ These take a cluster apart, so its membership no longer tells who belongs to it.
 therefore records the operation beforehand, in a setting of its database.  That survives the
 rebuilding of the store, every role can read it, and only a superuser can change it.  The founder's
 record counts; the others lead to it.  Progress is not recorded, but read from the members' states.
-
-Release 0.3 of storectl reads the same records, and refuses unknown fields.
 """
 
 import json
@@ -39,6 +37,7 @@ class RefoundingRecord:
     declared: list[str]  # the names in store.initial_cluster
     former_ids: list[str]  # the clusters whose members may be rebuilt; the last is being replaced
     finished_id: str | None = None
+    arguments: list[str] = field(default_factory=list)  # to repeat it with
 
     def has_founded(self, founder: MemberState) -> bool:
         return founder.cluster_id not in (None, self.former_ids[-1])
@@ -93,7 +92,6 @@ class Operation:
 @dataclass
 class Records:
     refounding: RefoundingRecord | None = None
-    restore_arguments: list[str] = field(default_factory=list)
     recovery: RecoveryRecord | None = None
 
     @property
@@ -111,8 +109,8 @@ class Records:
             )
         if (plan := self.refounding) and not plan.finished_id:
             kind, words = kind_of(plan.purpose), None
-            if kind == "restore" and self.restore_arguments:
-                words = ["snapshot", "restore", *self.restore_arguments]
+            if kind == "restore" and plan.arguments:
+                words = ["snapshot", "restore", *plan.arguments]
             members = {name: address_of(conninfo) for name, conninfo in plan.addresses.items()}
             is_own, has_founded = plan.is_pending_on(state, extension), plan.has_founded(state)
             found.append(Operation(kind, plan.founder, members, words, is_own, has_founded))
@@ -125,9 +123,14 @@ def read(session: Session) -> Records:
         try:
             match row["name"]:
                 case "storectl.refounding":
-                    records.refounding = RefoundingRecord(**json.loads(row["value"]))
-                case "storectl.restore_arguments":
-                    records.restore_arguments = [str(word) for word in json.loads(row["value"])]
+                    fields = json.loads(row["value"])
+                    records.refounding = RefoundingRecord(**fields)
+                    if not (records.refounding.finished_id or "arguments" in fields):
+                        raise CommandError(
+                            "an earlier release of storectl has begun a restore or a cutover, and"
+                            " has not finished it",
+                            'Run "storectl modernize" on each member, and repeat this command.',
+                        )
                 case "storectl.recovery":
                     fields = json.loads(row["value"])
                     members = {name: Address(*at) for name, at in dict(fields["members"]).items()}
@@ -138,9 +141,7 @@ def read(session: Session) -> Records:
     return records
 
 
-def write(
-    session: Session, **records: RefoundingRecord | RecoveryRecord | list[str] | None
-) -> None:
+def write(session: Session, **records: RefoundingRecord | RecoveryRecord | None) -> None:
     """Set or delete some fields of Records, in one durable transaction."""
     database = Identifier(session.value("SELECT current_database()"))
     statements = [SQL("SET LOCAL synchronous_commit = on")]

@@ -146,8 +146,9 @@ class Refounding:
             raise CommandError(f"could not reach all members:{reasons}", hint, Exit.UNAVAILABLE)
 
     def record(self, plan: RefoundingRecord) -> None:
+        plan = replace(plan, arguments=self.arguments)
         for session in (*self.others.values(), self.founder):
-            operations.write(session, refounding=plan, restore_arguments=self.arguments)
+            operations.write(session, refounding=plan)
         self.plan, self.is_recorded = plan, True
 
     def found(self, activity: str, query: str, *arguments: object) -> None:

@@ -307,7 +307,7 @@ def drop_retired_authorities(source: Bundle, contents: dict[str, bytes]) -> list
 def confirm_rotation(
     contents: dict[str, bytes], in_use: list[Expiries], options: Namespace
 ) -> None:
-    """A new member has no record of dropped CAs, and release 0.3 did not revoke them."""
+    """A new member has no record of dropped CAs, and the cluster may not have revoked them."""
     trusted = pem.parse_certificates(contents["ca.crt"], "ca.crt")
     roots = {signing.public_key(ca) for ca in trusted if ca.issuer == ca.subject}
     own = Counter(map(pem.expiry, trusted))
@@ -448,9 +448,8 @@ def plan(
     server: Server, source: Bundle, contents: dict[str, bytes], options: Namespace
 ) -> tuple[Bundle, dict[Path, bytes]]:
     """Return the bundle as it will be installed, and the files to write."""
+    configuration.check_layout(server)
     bundle = replace(source, directory=configuration.certificate_directory(server, source.name))
-    if configuration.needs_relocation(server):  # only in a dry run
-        bundle = replace(source, directory=server.directory / configuration.CERTIFICATES)
     installed_id = None
     if configuration.is_configured(server):
         installed_id = Bundle.load(bundle.directory).cluster_id

@@ -214,7 +214,7 @@ def execute(chosen: Plan, request: Request) -> None:
         )
         operations.write(node.session, recovery=intent)
         if chosen.given_up:
-            operations.write(node.session, refounding=None, restore_arguments=None)
+            operations.write(node.session, refounding=None)
     # Before founding, because a node takes its address from its own entry.
     if member_list.declared(source.session):
         member_list.declare(source.session, member_list.unparse(chosen.members))
@@ -283,7 +283,7 @@ def verify(chosen: Plan, found: Inventory, request: Request) -> dict[str, str]:
     revocation.repeat_recorded(session, request.login.bundle)
     for node in found.nodes:
         if chosen.given_up:
-            operations.write(node.session, refounding=None, restore_arguments=None)
+            operations.write(node.session, refounding=None)
         operations.write(node.session, recovery=None)
     if names >= chosen.members.keys():
         await_health(members, request.timeout)

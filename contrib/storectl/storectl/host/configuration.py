@@ -10,6 +10,7 @@ therefore keeps store.conf and the certificates in a directory that belongs to n
 import itertools
 import os
 import re
+import shlex
 from argparse import Namespace
 from contextlib import suppress
 from pathlib import Path
@@ -27,7 +28,6 @@ from storectl.bundle import (
 )
 from storectl.errors import CommandError
 from storectl.files import write_file
-from storectl.host import tuning
 from storectl.host.server import (
     DebianServer,
     Server,
@@ -52,9 +52,6 @@ DATABASE_COMMENT = 'created by "storectl init"'
 HEADER = b'# Written by "storectl init", which keeps the settings that you add.\n'
 INCLUDE = re.compile(rb"^include '((?:/.*/store-[^/]+/)?store\.conf)'(?=\r?$)", re.M)
 HBA_BLOCK = re.compile(rb"^# BEGIN storectl\n.*?^# END storectl\n", re.M | re.S)
-REQUIRED = ("port", "fsync", "ssl", "ssl_ca_file", "ssl_cert_file", "ssl_key_file")
-# Release 0.3 wrote these to store.conf.
-MOVED = (*REQUIRED, *tuning.LISTS, *tuning.MINIMUMS, *tuning.OPTIONAL, "unix_socket_directories")
 
 
 def network_settings(server: Server, bundle: Bundle, listen: str | None) -> dict[str, str]:
@@ -116,11 +113,17 @@ def member_name(directory: Path) -> str | None:
     return read_settings(path).get("store.node_name") if path else None
 
 
-def needs_relocation(server: Server) -> bool:
-    """Tell whether a Debian cluster has the layout of release 0.2."""
+def check_layout(server: Server) -> None:
+    """Refuse a store.conf that has PostgreSQL's settings, or that pg_upgradecluster would lose."""
     path = included_file(server.directory)
-    is_inside = path is not None and path.parent == server.directory
-    return isinstance(server, DebianServer) and is_inside and bool(member_name(server.directory))
+    own = read_settings(path) if path else {}
+    is_inside = isinstance(server, DebianServer) and path == server.directory / SETTINGS_FILE
+    if "ssl_cert_file" in own or (is_inside and "store.node_name" in own):
+        command = shlex.join(["storectl", "modernize", "--pgdata", str(server.data)])
+        raise CommandError(
+            f"the configuration in {server.directory} has the layout of an earlier release",
+            f'Run "{command}", and repeat this command.',
+        )
 
 
 def certificate_directory(server: Server, name: str) -> Path:
@@ -155,9 +158,8 @@ def render(
         names = os.fsencode(f'"{old}"'), os.fsencode(f'"{new}"')
         rules = HBA_BLOCK.sub(lambda match: match[0].replace(*names), rules)
 
-    moved = {name: value for name, value in own.items() if name in MOVED}
-    own = {name: value for name, value in own.items() if name not in MOVED}
-    for name, value in (tuning.merge_hidden(server, moved, files.values()) | settings).items():
+    own = dict(own)
+    for name, value in settings.items():
         if name.startswith("store."):
             own[name] = value
         else:
@@ -251,11 +253,6 @@ def plan(
         warn(
             f"ALTER SYSTEM has set {name}, so it stays {automatic[name]}; {first[name]} is advised"
         )
-    # The list of release 0.3 may hide libraries, which render() adds.
-    if "shared_preload_libraries" in previous and "shared_preload_libraries" not in dict(
-        options.set
-    ):
-        previous["shared_preload_libraries"] = wanted.pop("shared_preload_libraries")
     # "storectl member" overrides this one on purpose, because a bundle may be out of date.
     declared = {"store.initial_cluster": ",".join(member.entry for member in bundle.members)}
     settings = {name: first[name] for name in first if name not in automatic} | declared | wanted
@@ -288,16 +285,11 @@ def create_home(home: Path) -> None:
 
 
 def link_home(directory: Path, home: Path) -> None:
-    """Keep the files reachable next to postgresql.conf, in place of those that were moved."""
+    """Keep the files reachable next to postgresql.conf."""
     for link in (directory / SETTINGS_FILE, directory / CERTIFICATES):
         if link.resolve() == (home / link.name).resolve():
             continue
-        # A directory with other content stays.
-        with suppress(OSError):
-            if link.is_dir() and not link.is_symlink():
-                for path in (home / link.name).iterdir():
-                    (link / path.name).unlink(missing_ok=True)
-                link.rmdir()
+        with suppress(OSError):  # a directory of that name stays
             link.unlink(missing_ok=True)
             link.symlink_to(home / link.name)
 

@@ -94,8 +94,6 @@ def prepare(server: Server, name: str, given: Path | None) -> None:
     if old and not is_installed and configuration.member_name(old.directory):
         progress(f"copying the settings and certificates of the old server in {old.data}")
         configuration.inherit(server, old.directory, old.data)
-    elif configuration.needs_relocation(server):
-        configuration.inherit(server, server.directory, server.data)
 
 
 def resume(server: Server, session: Session, name: str, given: Path | None) -> None:

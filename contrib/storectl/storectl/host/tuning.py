@@ -4,7 +4,6 @@ import os
 
 from storectl.errors import CommandError
 from storectl.host.server import Server
-from storectl.host.settings_files import add_to_list, list_items
 
 STORE_WORKERS = 12
 # Creating WAL segments stalls commits, so keep enough of them to recycle.
@@ -21,10 +20,6 @@ PRICE = (
     " after a crash, but a busy application then writes more full pages, which can more than"
     " double its WAL. The WAL sizes reserve up to 4 GB of disk."
 )
-
-LISTS = ("shared_preload_libraries", "listen_addresses")
-MINIMUMS = ("max_worker_processes", *WAL_MINIMUM_MB)
-OPTIONAL = ("backend_flush_after", "wal_buffers", *CHECKPOINTS)
 
 
 def first_settings(server: Server) -> dict[str, str]:
@@ -69,24 +64,3 @@ def advice(settings: dict[str, str], reason: str) -> str:
         f"The server {reason}, so it is not tuned for the store. To tune it, repeat the command"
         f" with:\n{options}\n{PRICE}"
     )
-
-
-def merge_hidden(server: Server, ours: dict[str, str], theirs: dict[str, str]) -> dict[str, str]:
-    """Combine the store.conf of release 0.3 with the administrator's values, which it has hidden.
-
-    It is unknown which of the two was edited last, so neither loses a library or capacity.
-    """
-    merged = dict(ours)
-    for name in ours.keys() & theirs.keys():
-        if name in LISTS:
-            merged[name] = theirs[name]
-            for item in list_items(ours[name]):
-                merged[name] = "*" if item == "*" else add_to_list(merged[name], item.strip('"'))
-        elif name in MINIMUMS:
-            is_larger = int(server.setting(name, theirs[name])) > int(
-                server.setting(name, ours[name])
-            )
-            merged[name] = theirs[name] if is_larger else ours[name]
-        elif name in OPTIONAL:
-            merged[name] = theirs[name]
-    return merged

@@ -45,15 +45,13 @@ def require_unchanged_source(follower: Follower) -> None:
     for kv in follower.source.scan(follower.prefix):
         digest = hashlib.sha256(kv.value).digest()
         listed[follower.rename(kv.key)] = Stored(digest, kv.mod_revision, kv.lease)
-    # Release 0.2 left no note.
-    expected = target.read_note(NOTE) or fingerprint(target.contents())
     is_written = any(key.mod_revision > target.state.revision for key in listed.values())
     before = f"{shown(target.prefix)} was cut over before"
     hint = (
         "If the clients went back to the source, run storectl mirror --reopen with the same"
         " --prefix or --origin, and repeat the cutover. That discards the store's own changes."
     )
-    if is_written or fingerprint(listed) != expected:
+    if is_written or fingerprint(listed) != target.read_note(NOTE):
         raise CommandError(f"{before}, and the source has changed since", hint)
     if users.are_copied(follower.source, follower.options):
         if users.fingerprint(users.of_source(follower.source)) != target.read_note(USERS_NOTE):

@@ -5,7 +5,7 @@ change together, and nothing is applied twice or out of order, whichever process
 The views store.mirrors and store.mirror_gaps read these records.  The server refuses writes to
 the prefix that do not compare the checkpoint.
 
-Release 0.2 rejects a checkpoint with unknown fields, so newer state is kept in notes beside it.
+State that changes rarely is kept in notes beside the checkpoint, which each transaction writes.
 """
 
 import json
