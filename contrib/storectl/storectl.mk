@@ -1,10 +1,9 @@
-# Installs storectl, the Kubernetes tools that share its code, and the monitoring files.
+# Installs storectl and the files for Kubernetes, monitoring and systemd.
 # TOOLS_DIR gets the layout of contrib/, and each of TOOLS_BINDIRS a link to storectl.
 # Debian keeps the server's bindir off the PATH, so /usr/local/bin gets a link there too.
 
 TOOLS_DIR ?= $(datadir)/store
 TOOLS_BINDIRS ?= $(bindir) $(if $(filter /usr/lib/postgresql/%,$(bindir)),/usr/local/bin)
-TOOLS_PROGRAMS = storectl/bin/storectl kubernetes/manifests kubernetes/etcd-copy
 TOOLS_PACKAGES = $(shell find $(srcdir)/contrib/storectl/storectl -name __init__.py)
 TOOLS_DATA_DIRS = monitoring systemd $(TOOLS_PACKAGES:$(srcdir)/contrib/%/__init__.py=%)
 
@@ -20,8 +19,7 @@ install-tools:
 		install -D -m 644 -t '$(DESTDIR)$(TOOLS_DIR)'/$$dir $(srcdir)/contrib/$$dir/*.* || \
 		exit; done
 	install -D -m 644 -t '$(DESTDIR)$(TOOLS_DIR)/kubernetes' $(srcdir)/contrib/kubernetes/*.yaml
-	for file in $(TOOLS_PROGRAMS); do \
-		install -D $(srcdir)/contrib/$$file '$(DESTDIR)$(TOOLS_DIR)'/$$file || exit; done
+	install -D -t '$(DESTDIR)$(TOOLS_DIR)/storectl/bin' $(srcdir)/contrib/storectl/bin/storectl
 	for dir in $(TOOLS_BINDIRS); do $(MKDIR_P) '$(DESTDIR)'$$dir && \
 		ln -sfr '$(DESTDIR)$(TOOLS_DIR)/storectl/bin/storectl' '$(DESTDIR)'$$dir/ || exit; done
 

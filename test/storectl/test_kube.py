@@ -12,7 +12,6 @@ import time
 import unittest
 from argparse import Namespace
 from contextlib import chdir
-from datetime import datetime
 from pathlib import Path
 from unittest.mock import Mock, patch
 from urllib.parse import parse_qsl
@@ -285,40 +284,18 @@ class Credentials(unittest.TestCase):
         renewed = {"id-token": self.server.token, "refresh-token": "next"}
         self.assertEqual(saved["user"]["auth-provider"]["config"], settings | renewed)
 
-    def test_cloud_providers(self):
-        """The clouds' libraries are simulated, because they would contact the clouds."""
-
-        def token(name, settings):
-            user = {"auth-provider": {"name": name, "config": settings}}
+    def test_dropped_providers_name_their_plugins(self):
+        def headers(name):
+            user = {"auth-provider": {"name": name, "config": {"access-token": "stored"}}}
             client = self.client(self.config(user))
             client.reload(older_than=float("inf"))
-            return dict(client.endpoint.headers).get("Authorization", "").removeprefix("Bearer ")
+            return dict(client.endpoint.headers)
 
-        modules = "adal google google.auth google.auth.transport.requests".split()
-        self.enterContext(patch.dict(sys.modules, dict.fromkeys(modules)))
-        future, stored = "2999-01-01T00:00:00Z", {"access-token": "stored"}
-        expired = stored | {"expiry": "2001-01-01T00:00:00Z", "expires-on": "1"}
-        for name in "gcp", "azure":
-            self.assertEqual(token(name, stored), "stored")
-            self.assertEqual(token(name, stored | {"expiry": future, "expires-on": 9e9}), "stored")
-            self.assertRaisesRegex(CommandError, "without", token, name, expired)
-        self.assertEqual(token("unknown", stored), "")
-        output = json.dumps({"credential": {"access_token": "gcloud", "token_expiry": future}})
-        with self.assertLogs("storectl", "DEBUG") as logs:
-            renewed = token("gcp", expired | {"cmd-path": "echo", "cmd-args": output})
-        self.assertEqual(renewed, "gcloud")
-        self.assertNotIn("gcloud", "".join(logs.output))
-
-        library = Mock()
-        sys.modules.update(dict.fromkeys(modules, library))
-        library.default.return_value = Mock(token="default", expiry=datetime(2999, 1, 1)), None
-        self.assertEqual(token("gcp", None), "default")
-        library.default.assert_called_once()
-        acquire = library.AuthenticationContext().acquire_token_with_refresh_token
-        acquire.return_value = {"accessToken": "adal", "expiresOn": "2999-01-01 00:00:00.0"}
-        names = {"refresh-token": "r", "client-id": "c", "apiserver-id": "s"}
-        self.assertEqual(token("azure", expired | names), "adal")
-        acquire.assert_called_once_with("r", "c", "s")
+        for name, plugin in ("gcp", "gke-gcloud-auth-plugin"), ("azure", "kubelogin"):
+            with self.assertRaisesRegex(CommandError, f'"{name}".*not supported') as caught:
+                headers(name)
+            self.assertIn(plugin, caught.exception.hint)
+        self.assertNotIn("Authorization", headers("unknown"))
 
     def test_refresh_token_needs_verified_tls(self):
         settings = self.serve_oidc(token_endpoint=self.server.url.replace("https", "http"))

@@ -108,7 +108,7 @@ class Verbose(unittest.TestCase):
         """Run code in place of a command.  A traceback quotes code, so SECRET is a variable."""
         before = f"""
 from storectl.commands import verify
-from storectl.etcd import Etcd
+from storectl.etcd.client import Etcd
 from storectl.host.server import execute
 from storectl.kube.client import Client
 config, secret = {str(self.config)!r}, {SECRET!r}

@@ -75,10 +75,6 @@ for my $case (@CASES)
 	like("$out$err", $pattern, "$role: $command: output");
 }
 
-my ($status, undef, $err) = capture("$ENV{TESTDIR}/contrib/kubernetes/manifests",
-	'--dsn', 'user=admin dbname=postgres', qw(print Secret));
-like("$status $err", qr/^1 manifests: permission denied to read Secret/, 'manifests print');
-
 my $output = '';
 my $watch = IPC::Run::start([qw(storectl --dsn user=tenant get cm -n shop --origin sql -w -o name)],
 	'<', \undef, '>&', \$output, IPC::Run::timeout($PostgreSQL::Test::Utils::timeout_default));

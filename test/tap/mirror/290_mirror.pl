@@ -250,10 +250,10 @@ my $watch = $new->stream($node, 'watch',
 ok($new->await($watch, qr/compact_revision|events/), 'a watcher of the source misses nothing');
 $watch->{run}->kill_kill;
 
-my ($code, $out, $err) = capture("$ENV{TESTDIR}/contrib/kubernetes/etcd-copy",
+my ($code, $out, $err) = capture('storectl', 'copy',
 	@ca, @cert, '--to-ca', $new->file('ca.crt'), '--to-cert', $new->file('app.crt'),
 	'--to-key', $new->file('app.key'), $old->url($source), $new->url($node));
-like("$code $err$out", qr{^0 .*left out: /bootstrap/.*\n316 keys, the same}, 'etcd-copy');
+like("$code $err$out", qr{^0 .*left out: /bootstrap/.*\n316 keys, the same}, 'storectl copy');
 $_->stop for $new->nodes;
 
 # A new server advances its revisions first, and so rewrites no key.

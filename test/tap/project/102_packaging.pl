@@ -53,8 +53,6 @@ command_like([ "$root$folder{bindir}/store-etcd", '--version' ],
 	qr/^store-etcd \Q$release\E$/, 'store-etcd reports the version of the extension');
 command_like([ "$root$folder{bindir}/storectl", '--version' ],
 	qr/^storectl \Q$release\E$/, 'storectl runs from DESTDIR');
-command_ok([ "$root$tools/kubernetes/$_", '--help' ], "$_ runs from DESTDIR")
-  for qw(manifests etcd-copy);
 ok(-s "$root$tools/monitoring/$_", "$_ is installed") for qw(alerts.yaml dashboard.json);
 
 system_or_bail('make', '-s', '-C', $top, 'uninstall', "DESTDIR=$root", "PG_CONFIG=$config",

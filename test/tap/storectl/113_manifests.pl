@@ -1,18 +1,16 @@
-# contrib/kubernetes: folders of YAML go in, and come out as they were.
+# storectl apply and get: folders of YAML go in, and come out as they were.
 
 use strict;
 use warnings;
-
-use FindBin;
 
 use JSON::PP;
 use PostgreSQL::Test::Cluster;
 use PostgreSQL::Test::Utils;
 use Seed qw(seed);
 use StoreCluster;
+use Storectl qw(storectl);
 use Test::More;
 
-my $program = "$FindBin::RealBin/../../../contrib/kubernetes/manifests";
 my $node = StoreCluster->server('node');
 my $folder = PostgreSQL::Test::Utils::tempdir;
 
@@ -22,16 +20,14 @@ local $ENV{PGPORT} = $node->port;
 local $ENV{PGDATABASE} = 'postgres';
 local $ENV{PGUSER} = 'postgres';
 
-sub manifests
+sub apply
 {
 	my ($input, @arguments) = @_;
-	my ($out, $err) = ('', '');
 
-	IPC::Run::run([ '/usr/bin/python3', $program, @arguments ],
-		'<', \$input, '>', \$out, '2>', \$err);
-	note($err) if $err ne '';
-	return ($? >> 8, $out, $err);
+	return storectl('apply', @arguments, \$input);
 }
+
+sub sql { my ($query) = @_; return $node->safe_psql('postgres', $query) }
 
 mkdir "$folder/app" or die "mkdir: $!";
 append_to_file("$folder/app/1-config.yaml", <<'YAML');
@@ -65,12 +61,15 @@ items:
 YAML
 append_to_file("$folder/app/ignored.txt", "no manifest\n");
 
-my ($status, $out, $err) = manifests('', 'load', $folder);
-is($out, "Created ConfigMap shop/settings\nCreated Secret shop/key\n"
-	  . "Created Deployment shop/web\nCreated Namespace shop\n", 'a folder is loaded in order');
-is($status, 0, 'and all is well');
-($status, $out) = manifests('', 'load', $folder);
-is($out =~ s/^Unchanged .*\n//mgr, '', 'again, it changes nothing');
+my $CREATED = "configmap/settings created\nsecret/key created\n"
+  . "deployment.apps/web created\nnamespace/shop created\n";
+my ($status, $out, $err) = apply('', '--atomic', '-Rf', $folder);
+is("$status $out", "0 $CREATED", 'a folder is applied in order');
+is(sql('SELECT count(DISTINCT resource_version) FROM store.resources'), 1, 'at one revision');
+($status, $out) = apply('', '-Rf', $folder);
+is($out, $CREATED =~ s/created/unchanged/gr, 'again, it changes nothing');
+($status, $out) = apply('', '--atomic', '-Rf', $folder);
+is($out, $CREATED =~ s/created/configured/gr, 'a transaction writes all of it, and says so');
 is( $node->safe_psql('postgres',
 		q{SELECT object->'data' FROM store.resources WHERE kind = 'ConfigMap'}),
 	'{"port": "8080", "opens": "12:30", "since": "2024-01-02",'
@@ -80,16 +79,10 @@ is( $node->safe_psql('postgres',
 		q{SELECT object#>'{spec,replicas}' FROM store.resources WHERE kind = 'Deployment'}),
 	'3', 'a number is a number');
 
-(undef, $out) = manifests('', 'print', 'ConfigMap', 'settings', '-n', 'shop', '--plain');
-is($out, <<'YAML', 'printed as people write it');
----
+(undef, $out) = storectl(qw(get configmap settings -n shop -o yaml));
+is($out =~ s/^  (creationTimestamp|generation|resourceVersion|uid): .*\n//mgr,
+	<<'YAML', 'printed as people write it');
 apiVersion: v1
-kind: ConfigMap
-metadata:
-  labels:
-    app: web
-  name: settings
-  namespace: shop
 data:
   opens: '12:30'
   port: '8080'
@@ -97,16 +90,16 @@ data:
     first line
       second line
   since: '2024-01-02'
+kind: ConfigMap
+metadata:
+  labels:
+    app: web
+  name: settings
+  namespace: shop
 YAML
-(undef, my $again) = manifests($out, 'load', '-');
-is($again, "Unchanged ConfigMap shop/settings\n", 'what was printed can be loaded');
-(undef, $out) = manifests('', 'print', 'ConfigMap', '-l', 'app=web');
-like($out, qr/^  resourceVersion: '\d+'$/m, 'by label, with the stamps');
 $out =~ s/^  uid: \K.*/5ca1ab1e-0000-4000-8000-000000000000/m;
-(undef, $again) = manifests($out, 'load', '-');
-is($again, "Unchanged ConfigMap shop/settings\n", 'stamps of another cluster mean nothing');
-($status, $out, $err) = manifests('', 'print', 'ConfigMap', 'none', '-n', 'shop');
-is("$status $out$err", "1 ConfigMap none does not exist\n", 'what is not there');
+is((apply($out, qw(-f -)))[1], "configmap/settings unchanged\n",
+	'what was printed can be applied, even with the uid of another cluster');
 
 # What is wrong is named, and the rest is loaded; or nothing is.
 append_to_file("$folder/bad.yaml", <<'YAML');
@@ -115,24 +108,33 @@ append_to_file("$folder/bad.yaml", <<'YAML');
 {apiVersion: v1, kind: pods, metadata: {name: bad}}
 YAML
 append_to_file("$folder/twice.yaml", "apiVersion: v1\nkind: Secret\nkind: Secret\n");
-($status, $out, $err) = manifests('', 'load', '--atomic', "$folder/bad.yaml");
-is("$status $out", '1 ', 'all or nothing: nothing');
-like($err, qr/^nothing was loaded: invalid transaction: .*success\[1\]/, 'and why');
-($status, $out, $err) = manifests('', 'load', "$folder/bad.yaml", "$folder/twice.yaml");
-is("$status $out", "1 Created ConfigMap good\n", 'otherwise the good one');
-like($err, qr{bad\.yaml: pods bad: }, 'an object that is refused is named');
-like($err, qr{twice\.yaml:3: key "kind" comes twice}, 'and a file that cannot be read');
-($status, $out) = manifests('', 'load', '--atomic', "$folder/app");
-is($out =~ s/^Replaced .*\n//mgr, '', 'a transaction writes all of it, and tells so');
+my $count = sql('SELECT count(*) FROM store.resources');
+my $GOOD = "{apiVersion: v1, kind: ConfigMap, metadata: {name: good}}\n---\n";
+for (
+	[ slurp_file("$folder/bad.yaml"), qr/invalid transaction: .*success\[1\]/, 'by the server' ],
+	[ "$GOOD\{a: [}\n", qr/nothing was applied/, 'by the parser' ],
+	[ $GOOD . '{apiVersion: apiextensions.k8s.io/v1, kind: CustomResourceDefinition,'
+		  . ' metadata: {name: a.example.com}}', qr/apply it first/, 'as a definition' ],
+	[ $GOOD . '{apiVersion: apps/v1, kind: Deployment, metadata: {name: web, namespace: shop},'
+		  . ' spec: {replicas: 4}}', qr/other owners/, 'for a conflict', '--server-side',
+		'--field-manager=other' ])
+{
+	my ($input, $pattern, $name, @options) = @$_;
 
-($status, $out) = manifests('', 'json', "$folder/bad.yaml");
-is("$status $out",
-	'0 {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "good"}}' . "\n"
-	  . '{"apiVersion": "v1", "kind": "pods", "metadata": {"name": "bad"}}' . "\n",
-	'lines of JSON are only read');
+	($status, $out, $err) = apply($input, qw(--atomic -f -), @options);
+	like("$status $out|$err", qr/^1 \|.*$pattern/s, "an object is refused $name");
+	is(sql('SELECT count(*) FROM store.resources'), $count, 'and nothing is written');
+}
+($status, $out) = apply($GOOD, qw(--atomic --dry-run -f -));
+is("$status " . sql('SELECT count(*) FROM store.resources'), "0 $count", 'nor in a dry run');
+($status, $out, $err) =
+  apply('', '-f', "$folder/bad.yaml", '-f', "$folder/twice.yaml");
+is("$status $out", "1 configmap/good created\n", 'without --atomic, the good one is');
+like($err, qr{bad\.yaml: pods bad: }, 'an object that is refused is named');
+like($err, qr{twice\.yaml:3: key "kind" comes twice}, 'and so is a repeated key');
 
 # One document that cannot be read costs none of the others.
-($status, $out, $err) = manifests(<<"YAML", 'load', '-');
+($status, $out, $err) = apply(<<"YAML", qw(-f -));
 %YAML 1.1
 ---
 {apiVersion: v1, kind: ConfigMap, metadata: {name: first}}
@@ -155,11 +157,11 @@ just a word
 {"apiVersion": "v1",	"kind": "ConfigMap",	"metadata": {"name": "tabs"}}
 YAML
 is( "$status $out",
-	"1 Created ConfigMap first\nCreated ConfigMap last\n"
-	  . "Created ConfigMap json\nCreated ConfigMap tabs\n",
+	"1 configmap/first created\nconfigmap/last created\n"
+	  . "configmap/json created\nconfigmap/tabs created\n",
 	'what can be read of a file is loaded');
-is(join(' ', $err =~ /^-:(\d+): /mg), '6 7 10 11', 'and the lines of the rest are named');
-like($err, qr/^-: ConfigMap 5\/place: .*\n-: an object without metadata: /m,
+is(join(' ', $err =~ /-:(\d+): /g), '6 7 10 11', 'and the lines of the rest are named');
+like($err, qr/-: ConfigMap 5\/place: .*\n.*-: an object without metadata: /,
 	'so is what is refused');
 
 # What kubectl makes of plain scalars, as values and as keys (sigs.k8s.io/yaml 1.4).
@@ -173,7 +175,7 @@ my @plain = (
 	[ qw(2024-01-02 "2024-01-02" 2024-01-02) ], [ qw(1.2.3 "1.2.3" 1.2.3) ],
 	[ qw(NaN "NaN" NaN) ], [ '!!str 12', '"12"', '12' ], [ '!!binary aGk=', '"hi"' ],
 	[ '!Ref x', '"x"', 'x' ]);
-manifests(<<"YAML", 'load', '-');
+apply(<<"YAML", qw(--validate=ignore -f -));
 apiVersion: example.com/v1
 kind: Plain
 metadata: {name: plain, labels: &labels {app: web, tier: front}}
@@ -217,9 +219,11 @@ $node->safe_psql('postgres', 'SELECT store.put('
 		data => { map { text() => text(9) } 1 .. 100 },
 		list => [ map { [ text(), { text() => [ text(9) ] } ] } 1 .. 100 ] }))
 	  . ')') for 1 .. 20;
-(undef, $out) = manifests('', 'print', 'Text', '--plain');
-($status, $out, $err) = manifests($out, 'load', '-');
-is($out, join('', map { "Unchanged Text t$_\n" } sort { "t$a" cmp "t$b" } 1 .. 20),
-	'strings are printed so that they are read as the same');
+my $TEXTS = q{SELECT name, object - 'metadata' FROM store.resources WHERE kind = 'Text' ORDER BY 1};
+my $texts = sql($TEXTS);
+(undef, $out) = storectl(qw(get Text -A -o yaml));
+sql(q{DELETE FROM store.writable_resources WHERE kind = 'Text'});
+apply($out, qw(-f -));
+is(sql($TEXTS), $texts, 'strings are printed so that they are read as the same');
 
 done_testing();

@@ -6,7 +6,7 @@ use warnings;
 use JSON::PP;
 use PostgreSQL::Test::Utils;
 use StoreCluster;
-use Storectl qw(capture storectl succeeds fails);
+use Storectl qw(storectl succeeds fails);
 use Test::More;
 
 my $cluster = StoreCluster->new('apply', nodes => 3, steady => 1);
@@ -117,9 +117,8 @@ is(succeeds([ @apply, qw(-n shop -l app=web), \$manifests ], 'apply -l'),
 	"deployment.apps/web created\n", '-l selects the objects to apply');
 like(succeeds([ @apply, config_map('generateName: job-') ], 'generateName'),
 	qr{^configmap/job-\w{5} created$}, 'a name is generated');
-my @load = ("$ENV{TESTDIR}/contrib/kubernetes/manifests", 'load', '-');
-like((capture(@load, config_map('generateName: job-, labels: {a: }')))[1],
-	qr/^Created ConfigMap job-\w{5}$/, 'manifests load generates names and adds no namespace');
+like(succeeds([ @apply, '--atomic', config_map('generateName: job-') ],
+	'generateName in a transaction'), qr{^configmap/job-\w{5} created$}, 'generates a name too');
 
 sql(q{SELECT store.patch('ConfigMap', 'good', '{"data": {"k": "theirs"}}', 'default',
 	field_manager => 'other')});

@@ -100,11 +100,10 @@ sub harmless
 }
 
 my $pod = '{apiVersion: v1, kind: Pod, metadata: {name: p}}';
-my $manifests = "$ENV{TESTDIR}/contrib/kubernetes/manifests";
 harmless(qw(storectl get cm), @$_) for ['--show-labels'], [qw(-o name)];
 harmless(qw(storectl history cm/m --full));
 harmless(qw(storectl apply -f -), \$pod);
-harmless($manifests, qw(load -), \$pod);
+harmless(qw(storectl apply --atomic -f -), \$pod);
 harmless(qw(storectl get cm), "\e[2J\nstorectl: forged");
 harmless(qw(storectl status), "\e[2J");
 
@@ -113,7 +112,8 @@ is_deeply($json->{items}[0]{data}, { $TEXT => $TEXT }, 'JSON is exact');
 ok((grep { ($_->{new_value} // '') eq $TEXT } @{ decode_json(
 	harmless(qw(storectl history cm/m --json))) }), 'also in the history');
 my $yaml = harmless(qw(storectl get cm -o yaml));
-is_deeply(decode_json((capture($manifests, qw(json -), \$yaml))[1])->{data},
+my $read = harmless(qw(storectl apply --dry-run -o json -f -), \$yaml);
+is_deeply(decode_json($read)->{data},
 	{ $TEXT => $TEXT }, 'YAML is exact');
 
 done_testing();

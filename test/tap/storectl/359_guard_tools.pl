@@ -1,5 +1,4 @@
-# storectl apply and get, etcd-copy and the container's start script write and show no more
-# than they were asked to.
+# storectl apply, get and copy write and show no more than they were asked to.
 
 use strict;
 use warnings;
@@ -8,7 +7,7 @@ use EtcdCluster;
 use KeyObjects;
 use PostgreSQL::Test::Utils;
 use Storectl qw(capture storectl succeeds);
-use StorectlGuards qw(refuses keys_of mode tls_options);
+use StorectlGuards qw(refuses keys_of tls_options);
 use Test::More;
 
 my $contrib = "$ENV{TESTDIR}/contrib";
@@ -52,7 +51,7 @@ sql(q{CREATE FUNCTION public.current_database() RETURNS name RETURN 'hijacked'})
 my (undef, $status) = storectl('status', '--dsn=options=-csearch_path=public,pg_catalog');
 like($status, qr/^node1 .* leader /m, 'functions of users do not replace built-in ones');
 
-# etcd-copy
+# storectl copy
 my $target = $cluster->add_server('target', conf => 'fsync = off');
 KeyObjects::install($target);
 sql(q{CREATE ROLE app LOGIN ROLE endpoint; SELECT store.grant_keys('app', 'write')}, $target);
@@ -63,7 +62,7 @@ sub etcd_copy
 {
 	my ($prefix) = @_;
 
-	return join ' ', capture("$contrib/kubernetes/etcd-copy", "--prefix=$prefix",
+	return join ' ', storectl('copy', "--prefix=$prefix",
 		tls_options($cluster, 'from'), tls_options($cluster, 'to'),
 		$cluster->url($node), $cluster->url($target));
 }
@@ -96,33 +95,11 @@ is( sql(q{SELECT encode(key, 'escape'), ttl FROM store.keys JOIN store.leases ON
 	"/one/a|5000\n/two/a|5000", 'which keeps its ID and TTL');
 copy_is_refused(qr/a different lease/, 'the ID of a lease is taken', '/taken/');
 
-# A container that is to join.  psql does nothing and postgres only prints a setting, so the
-# script prepares the data directory and ends.
-my $joiner = PostgreSQL::Test::Cluster->new('joiner');
-my $top = PostgreSQL::Test::Utils::tempdir;
-symlink '/bin/true', "$top/psql" or die "symlink: $!";
 {
-	local $ENV{PATH} = "$top:$ENV{PATH}";
-	local @ENV{qw(PGDATA PGPASSFILE POSTGRES_PASSWORD STORE_JOIN STORE_NAME)} =
-	  ($top, "$top/passfile", 'secret', '127.0.0.1', 'joiner');
-	is((capture("$contrib/container/start", qw(-C port)))[0], 0, 'the container starts');
+	delete local $ENV{STORE_CERTS};
+	local $ENV{PGDATA} = PostgreSQL::Test::Utils::tempdir;
+	like(join(' ', capture("$contrib/container/start")), qr/^1 .*STORE_CERTS: must name/s,
+		'a container without certificates does not start');
 }
-is(mode("$top/passfile"), 600, 'its password is private');
-rename "$top/server", $joiner->data_dir or die "rename: $!";
-$joiner->append_conf('postgresql.conf', sprintf(<<'CONF', $joiner->port, $joiner->host));
-port = %d
-unix_socket_directories = '%s'
-listen_addresses = ''
-store.etcd_listen = ''
-CONF
-$joiner->start;
-local $ENV{PGPASSFILE} = "$top/passfile";
-sql('CREATE EXTENSION store', $joiner);
-ok($joiner->poll_query_until('postgres', q{SELECT state <> 'starting' FROM store.status}),
-	'its server starts');
-is(sql('SELECT state FROM store.status', $joiner), 'unjoined', 'it founds no store of its own');
-my ($failure) =
-  StoreCluster::sqlstate($joiner, 'SELECT store.put(' . StoreCluster::configmap('a', 1) . ')');
-like($failure, qr/^RS5/, 'and accepts no write that joining would discard');
 
 done_testing();

@@ -7,7 +7,7 @@ use warnings;
 use JSON::PP;
 use PostgreSQL::Test::Utils;
 use StoreCluster;
-use Storectl qw(capture storectl succeeds fails);
+use Storectl qw(storectl succeeds fails);
 use StorectlGuards qw(refuses);
 use Test::More;
 
@@ -211,13 +211,12 @@ sub check_delete
 sub check_secrets
 {
 	my $secret = manifest('v1/Secret', 'name: key, labels: {a: b}', 'data: {k: canaryAA}');
-	my $manifests = "$ENV{TESTDIR}/contrib/kubernetes/manifests";
 	my @variants = map { $secret =~ s/$_->[0]/$_->[1]/r } [ 'name:', 'generateName:' ],
 	  [ 'canaryAA', 'canary!, m: 1' ], [ 'canaryAA', '"canary\\0"' ];
 
 	fails([ @apply, qw(-l a=b), \join('', $secret, @variants) ], 1, qr/base64.*U\+0000/s, 'apply');
 	is(field('key', 'data,k'), '"canaryAA"', 'the value arrives');
-	is((capture($manifests, 'load', @$_, '-', \$secret))[0], 0, "load @$_") for [], ['--atomic'];
+	succeeds([ @apply, '--atomic', \$secret ], 'apply --atomic');
 	is( fails([ @diff, \($secret =~ s/AA/BB/r) ], 1, qr//, 'diff'),
 		"secret/key in namespace default would be configured\n  .data.k\n    - ***\n    + ***\n",
 		'diff shows no value');

@@ -23,6 +23,7 @@ DIFF = """
     SELECT path, owners, jsonb_pretty(before) AS old, jsonb_pretty(after) AS new
     FROM store.diff(%s, %s) AS d (path, before, after, owners)
 """
+TRANSACTION = "SELECT results FROM store.txn('[]', %s, field_manager => %s, reason => %s)"
 
 
 def add_options(parser: ArgumentParser) -> None:
@@ -69,6 +70,7 @@ class Applier:
         self.options = options
         self.writes = writes
         self.force = options.force_conflicts or not options.server_side
+        self.removes_nulls = not options.server_side
         level = configure_session(session, options)
         self.loader = Loader(Catalog(session), options, level=level)
         self.has_unreadable = self.loader.reader.errors > 0
@@ -111,7 +113,7 @@ class Applier:
         if (stored := self.stored(manifest)) is None:
             return manifest
 
-        if not self.options.server_side:
+        if self.removes_nulls:
             manifest = objects.keep_nulls(given, manifest, stored)
         current = stored["metadata"]["resourceVersion"]
         if has_version and str(version) != current:
@@ -168,3 +170,42 @@ class Applier:
                 self.undefined.add(declared_type(value))
         if not count and not reader.errors:
             raise CommandError("no objects to apply")
+
+
+class AtomicApplier(Applier):
+    """Collects the writes, and submits them as one transaction if no object was refused."""
+
+    def __init__(self, session: Session, options: Namespace, *, writes: bool) -> None:
+        super().__init__(session, options, writes=writes)
+        self.removes_nulls = False  # store.txn() applies only as the API server does
+        self.operations: list[Object] = []
+
+    def prepare(self, given: Object, kind: Kind) -> Object:
+        if type_of(given) == DEFINITION:
+            raise CommandError("a definition cannot be part of a transaction; apply it first")
+        return super().prepare(given, kind)
+
+    def write(self, manifest: Object, kind: Kind) -> Outcome:
+        if objects.needs_name(manifest):
+            manifest = objects.with_generated_name(manifest)
+            self.operations.append({"create": manifest})
+        else:
+            metadata = manifest["metadata"]
+            key = {name: manifest[name] for name in ("apiVersion", "kind")}
+            key |= {name: metadata[name] for name in ("name", "namespace") if metadata.get(name)}
+            patch = {"key": key, "type": "apply", "force": self.force, "patch": manifest}
+            self.operations.append({"patch": patch})
+        return Outcome(kind, "pending", manifest)
+
+    def outcomes(self) -> Iterator[Outcome]:
+        planned = list(super().outcomes())
+        if self.loader.reader.errors:
+            raise CommandError("nothing was applied")
+        if not self.writes:
+            yield from planned
+            return
+        manager, reason = self.options.field_manager, self.options.reason
+        (row,) = confidential.rows(self.session, TRANSACTION, self.operations, manager, reason)
+        for outcome, result in zip(planned, row["results"], strict=True):
+            verb = VERBS.get(result["op"], "configured")
+            yield Outcome(outcome.kind, verb, result.get("object") or outcome.result)
