@@ -31,6 +31,14 @@ N_STEPS = 10
 ALREADY_DONE = "another one gives it this access"
 # Together these exceed the size from which a deletion runs beside other writes.
 BULK_KEYS, BULK_BYTES = 6, 400_000
+# More entries than a leader keeps in memory for a member that it cannot reach.
+QUEUED_ENTRIES = 200
+FILL_LOG = """
+    SELECT count(*) FROM generate_series(1, 50) i, LATERAL store.put(jsonb_build_object(
+        'apiVersion', 'v1', 'kind', 'Filler', 'metadata', jsonb_build_object('name', 'filler'),
+        'data', (SELECT string_agg(md5(random() || ' ' || i || ' ' || n), '')
+            FROM generate_series(1, 100) n)))
+"""
 
 
 def field(number: int, value: bytes) -> bytes:
@@ -111,12 +119,12 @@ class Episode:
             raise Violation("access", f"{caller.host} gives {caller.credential} {sorted(excess)}")
         return found == wanted
 
-    def check(self) -> None:
+    def check(self, reconnecting: float = 0.2) -> None:
         """Most connections stay open from step to step."""
         pairs = [(each, machine) for each in self.issued for machine in self.running()]
         callers = [self.callers.setdefault(pair, Caller(*pair)) for pair in pairs]
         for caller in callers:
-            if self.choices.random() < 0.2:
+            if self.choices.random() < reconnecting:
                 caller.hang_up()
         for caller in [each for each in callers if not self.compare(each)]:
             rights = sorted(self.model.rights(caller.credential))
@@ -157,7 +165,10 @@ class Episode:
         self.storectl("grant", role, access, option, scope, *([] if is_given else ["--revoke"]))
 
     def change_grant_in_sql(self) -> None:
-        role, (access, scope), is_given = self.toggle()
+        self.set_grant(*self.toggle())
+
+    def set_grant(self, role: str, right: Right, is_given: bool) -> None:
+        access, scope = right
         function = "grant_access" if is_given else "revoke_access"
         argument = "key" if access.endswith("-keys") else "namespace"
         self.sql(f"SELECT store.{function}(%s, %s, {argument} => %s)", role, access, scope)
@@ -263,6 +274,66 @@ class Episode:
         self.site.crash(self.down)
         self.choices.choice(self.changes())()
 
+    def set_app_grants(self, rights: set[Right]) -> None:
+        held = self.model.grants[self.app]
+        for right in [*sorted(rights - held), *sorted(held - rights)]:
+            self.set_grant(self.app, right, right in rights)
+        self.model.grants[self.app] = rights
+
+    def configure_segments(self, size: str) -> None:
+        for machine in self.running():
+            self.site.clients[machine].query(f"ALTER SYSTEM SET store.log_segment_size = {size}")
+            self.site.clients[machine].query("SELECT pg_reload_conf()")
+
+    def compact_log(self) -> None:
+        """Write until the reachable members have dropped all current entries from their logs."""
+        clients = [self.site.clients[machine] for machine in self.running()]
+        last = max(each.query("SELECT last_index FROM store.status")[0][0] for each in clients)
+
+        def is_compacted() -> bool:
+            self.sql(FILL_LOG)
+            query = "SELECT first_index > %s FROM store.status"
+            return all(each.query(query, last + QUEUED_ENTRIES)[0][0] for each in clients)
+
+        wait_until("the Raft log is compacted", is_compacted)
+
+    def miss_revocation(self) -> None:
+        """A member learns of a revocation from a Raft snapshot, while its clients stay connected.
+
+        The role keeps a grant of each kind.  Otherwise its privileges in the catalog would
+        change, and that alone makes sessions discard their cached grants.
+        """
+        site = self.site
+        self.boot()
+        kinds = [
+            [(access, scope) for scope in scopes]
+            for access, scopes in (("write", self.namespaces), ("write-keys", self.prefixes))
+        ]
+        self.set_app_grants({right for rights in kinds for right in rights})
+        self.check()
+        late = self.down = self.choices.choice(self.running())
+        caller = self.callers[self.model.current[self.app], late]
+        session, log = caller.session, late.data / "server.log"
+        offset = log.stat().st_size
+
+        site.cut_off(late.number)
+        self.configure_segments("'64kB'")
+        self.compact_log()
+        self.set_app_grants({self.choices.choice(rights) for rights in kinds})
+        self.compact_log()
+        self.configure_segments("DEFAULT")
+        site.cut_off()
+        self.down = None
+
+        wait_until(
+            f"{late} installs a Raft snapshot",
+            lambda: b"installed a Raft snapshot" in log.read_bytes()[offset:],
+        )
+        wait_until(f"{late} serves", site.clients[late].serves)
+        self.check(reconnecting=0)
+        if caller.session is not session:
+            raise Violation("access", f"a Raft snapshot has ended an idle session on {late}")
+
     def wipe(self) -> None:
         site = self.site
         machine = self.down or self.choices.choice(self.running())
@@ -314,6 +385,7 @@ def access(runbook: Runbook, choices: Random) -> None:
     plan = choices.choices(
         [*changes, *weights], [*(1.0 for _ in changes), *weights.values()], k=N_STEPS
     )
+    plan.insert(choices.randrange(N_STEPS), episode.miss_revocation)
     for step in (episode.begin, *plan, episode.boot):
         episode.site.say(f"--- {step.__name__}")
         step()
