@@ -11,7 +11,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        postgresql: [15, 16, 17, 18]
+        postgresql: [15, 16, 17, 18, 19]
     env:
       DEBIAN_FRONTEND: noninteractive
       PG_CONFIG: /usr/lib/postgresql/${{ matrix.postgresql }}/bin/pg_config

@@ -3,8 +3,6 @@
 # mutate.pl list [NAME...]
 #	One line for each mutant of the *.txt files here, or for those that are named or
 #	whose test or file is: name, test and rule, with tabs between them.
-# mutate.pl json
-#	All mutants with their edits, for the release check.
 # mutate.pl apply NAME SOURCE TARGET
 #	Write the files that it changes, taken from SOURCE, below TARGET; print
 #	their names.
@@ -18,7 +16,6 @@ use warnings;
 
 use FindBin;
 use lib "$FindBin::Bin/../lib";
-use JSON::PP;
 use Mutants qw(read_file read_mutants edit);
 
 my ($command, @arguments) = @ARGV;
@@ -35,10 +32,6 @@ if (($command // '') eq 'list')
 	my %wanted = map { $_ => 1 } @arguments;
 	@mutants = grep { grep { $_ } @wanted{ @$_{qw(name test source)} } } @mutants if @arguments;
 	print join("\t", @$_{qw(name test rule)}), "\n" for @mutants;
-}
-elsif (($command // '') eq 'json')
-{
-	print encode_json(\@mutants);
 }
 elsif (($command // '') eq 'apply' && @arguments == 3)
 {
@@ -62,5 +55,5 @@ elsif (($command // '') eq 'apply' && @arguments == 3)
 }
 else
 {
-	die "usage: mutate.pl list [NAME...] | json | apply NAME SOURCE TARGET\n";
+	die "usage: mutate.pl list [NAME...] | apply NAME SOURCE TARGET\n";
 }

@@ -47,12 +47,3 @@ def count_unittest(log: str) -> Counts:
     failed = sum(map(int, matches(r"(?:failures|errors|successes)=(\d+)", details)))
     skipped = sum(map(int, matches(r"skipped=(\d+)", details)))
     return Counts(max(tests - failed - skipped, 0), failed, skipped)
-
-
-def passed_files(log: str) -> list[str]:
-    """Read the lines of scripts/check.  They do not tell which file has skipped a test."""
-    return [] if count_totals(log).skipped else matches(r"^ +ok +\d+ s +(\S+)$", log)
-
-
-def caught_mutants(log: str) -> list[str]:
-    return matches(r"^(\w+) +\S+ +caught ", log)

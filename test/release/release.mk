@@ -1,7 +1,7 @@
 # The long suites that a release must pass; see CONTRIBUTING.md.
 #
-#   make release-check [SUITES='torture mutants.7'] [RETRY=1]
+#   make release-check [SUITES='torture mutants'] [SEED=n]
 
 .PHONY: release-check
 release-check:
-	@scripts/release-check $(if $(RETRY),--retry) $(SUITES)
+	@scripts/release-check $(SUITES)

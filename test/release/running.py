@@ -1,4 +1,4 @@
-"""Runs one part of a suite in a fresh clone, and leaves no process behind."""
+"""Runs one suite in a fresh clone, and leaves no process behind."""
 
 import os
 import re
@@ -6,70 +6,42 @@ import signal
 import subprocess
 import tempfile
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import dataclass, field
-from datetime import datetime, timezone
+from dataclasses import dataclass
 from pathlib import Path
 
 import processes
 from counting import Counts, count_totals
-from inputs import Inputs
 
 PASSED = "passed"
 NOT_RUN = "not run"
 CANNOT_RUN = 77  # the exit status of cannot_run in scripts/prerequisites.sh
-WHOLE = "whole"  # the name of a part's only check
 GRACE_SECONDS = 15
-SCRATCH_PREFIX = "release-"
 
 # Suites inherit only what they need to find and download tools.  Other variables, such as
 # PROVE_TESTS, BASELINE or MAKEFLAGS, could make them test less.
 INHERITED = re.compile(
     r"PATH|HOME|USER|LOGNAME|STORE_CACHE|KUBERNETES_URL|MIRROR|GOPROXY|GOSUMDB|NODE_EXTRA_CA_CERTS"
-    r"|(PIP|CONDA|MAMBA|SSL_CERT)_\w+|\w+_CA_BUNDLE|(?i:(https?|no)_proxy)"
+    r"|(PG_CONFIG|PIP|CONDA|MAMBA|SSL_CERT)_\w+|\w+_CA_BUNDLE|(?i:(https?|no)_proxy)"
 )
 
 
 @dataclass(frozen=True)
-class Part:
-    """A shell command.  An interrupted part starts over, so it should end within 45 minutes.
-
-    Each of its checks, such as a mutant or a TAP file, has a result of its own.  In the command,
-    "%s" stands for the names of those that need to run.  If the command fails, they all do,
-    except for those that passed_checks finds in the log.
-    """
-
-    command: str
+class Suite:
+    command: str  # for bash
     count: Callable[[str], Counts] = count_totals
-    checks: dict[str, Inputs] = field(default_factory=lambda: {WHOLE: Inputs()})
-    passed_checks: Callable[[str], list[str]] | None = None
-    seed: int | None = None  # by default a fresh one
-    min_tests: int = 1  # for each check
-    limit_minutes: float = 120
-
-    def command_for(self, checks: Iterable[str]) -> str:
-        return self.command.replace("%s", " ".join(checks))
+    min_tests: int = 1
+    limit_minutes: float = 300
 
 
 @dataclass(frozen=True)
-class Job:
-    part: Part
-    keys: dict[str, str]  # of the checks to run, by name
-    commit: str
-    seed: int
-
-
-@dataclass(frozen=True)
-class Attempt:
+class Result:
     verdict: str
-    seed: int
-    commit: str
-    started: str
-    seconds: int
-    tests: dict[str, int]
-    passed: list[str]  # keys of checks
-    failed: list[str]
+    counts: Counts
+    minutes: float
+    seed: str
+    remark: str
 
 
 def environment() -> dict[str, str]:
@@ -82,7 +54,7 @@ def output_of(*command: str | Path) -> str:
     return done.stdout.strip()
 
 
-def judge(job: Job, status: int | None, counts: Counts) -> str:
+def judge(suite: Suite, status: int | None, counts: Counts) -> str:
     if status is None:
         return "TIMED OUT"
     if status == CANNOT_RUN and not counts.failed:
@@ -91,7 +63,7 @@ def judge(job: Job, status: int | None, counts: Counts) -> str:
         return "FAILED"
     if counts.skipped:
         return "SKIPPED TESTS"
-    if counts.passed < job.part.min_tests * len(job.keys):
+    if counts.passed < suite.min_tests:
         return "TOO FEW TESTS"
     return PASSED
 
@@ -122,20 +94,20 @@ def stop(process: "subprocess.Popen[bytes]") -> None:
         wait_for(process, GRACE_SECONDS)
 
 
-def execute(job: Job, scratch: Path, log: Path) -> int | None:
+def execute(suite: Suite, seed: str, scratch: Path, log: Path) -> int | None:
     """Return the exit status, or None after the time limit."""
     with log.open("wb") as output:
         process = subprocess.Popen(
-            ["bash", "-c", job.part.command_for(job.keys)],
+            ["bash", "-c", suite.command],
             cwd=scratch / "src",
-            env=environment() | {"TMPDIR": str(scratch / "tmp"), "SEED": str(job.seed)},
+            env=environment() | {"TMPDIR": str(scratch / "tmp"), "SEED": seed},
             stdin=subprocess.DEVNULL,
             stdout=output,
             stderr=output,
             start_new_session=True,
         )
     try:
-        wait_for(process, job.part.limit_minutes * 60)
+        wait_for(process, suite.limit_minutes * 60)
         return process.returncode
     finally:
         processes.ignore_interrupts()
@@ -143,52 +115,40 @@ def execute(job: Job, scratch: Path, log: Path) -> int | None:
             stop(process)
 
 
-def create_scratch(link: Path, commit: str) -> Path:
-    """In a clone, the part sees neither ignored files nor later edits, and changes nothing."""
-    scratch = Path(tempfile.mkdtemp(prefix=SCRATCH_PREFIX))
-    link.symlink_to(scratch)
+def prepare(scratch: Path, commit: str) -> None:
+    """In a clone, the suite sees neither ignored files nor later edits, and changes nothing."""
     # If we are root, the servers run as another user.
     scratch.chmod(0o755)
     (scratch / "tmp").mkdir()
     (scratch / "tmp").chmod(0o1777)
     output_of("git", "clone", "-q", "--no-hardlinks", "--no-checkout", ".", scratch / "src")
     output_of("git", "-C", scratch / "src", "checkout", "-q", "--detach", commit)
-    return scratch
 
 
-def remove_scratch(link: Path) -> None:
-    if link.is_symlink() and link.readlink().name.startswith(SCRATCH_PREFIX):
-        subprocess.run(["rm", "-rf", "--one-file-system", link.readlink()], check=False)
-    link.unlink(missing_ok=True)
+def remove(scratch: Path) -> None:
+    subprocess.run(["rm", "-rf", "--one-file-system", scratch], check=False)
 
 
-def run(job: Job, log: Path, link: Path) -> Attempt:
-    """If the part fails, link leads to its files until it runs again."""
-    started, clock = datetime.now(timezone.utc), time.monotonic()
-    remove_scratch(link)
+def run(suite: Suite, commit: str, seed: str, log: Path) -> Result:
+    """Only a suite that fails leaves its files."""
+    started, scratch = time.monotonic(), Path(tempfile.mkdtemp(prefix="release-"))
     try:
-        status = execute(job, create_scratch(link, job.commit), log)
-    finally:
-        processes.end_descendants()
+        try:
+            prepare(scratch, commit)
+            status = execute(suite, seed, scratch, log)
+        finally:
+            processes.end_descendants()
+    except BaseException:
+        remove(scratch)
+        raise
     output = log.read_text(errors="replace")
-    counts = job.part.count(output)
-    verdict = judge(job, status, counts)
-    passed: set[str] = set()
-    if verdict == PASSED:
-        remove_scratch(link)
-        passed = set(job.keys)
-    elif verdict == NOT_RUN:
-        remove_scratch(link)
-    elif job.part.passed_checks and status is not None:
-        # Not after the time limit: a test that we have killed seems to have caught its mutant.
-        passed = set(job.part.passed_checks(output))
-    return Attempt(
-        verdict,
-        job.seed,
-        job.commit,
-        started.isoformat(timespec="milliseconds"),
-        seconds=round(time.monotonic() - clock),
-        tests=counts._asdict(),
-        passed=[key for check, key in job.keys.items() if check in passed],
-        failed=[key for check, key in job.keys.items() if check not in passed],
-    )
+    counts = suite.count(output)
+    verdict = judge(suite, status, counts)
+    remark = ""
+    if verdict == NOT_RUN:
+        remark = ": " + output.strip().rpartition("\n")[2]
+    if verdict in (PASSED, NOT_RUN):
+        remove(scratch)
+    else:
+        remark = f"; its files are in {scratch}"
+    return Result(verdict, counts, (time.monotonic() - started) / 60, seed, remark)

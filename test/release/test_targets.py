@@ -5,9 +5,8 @@ import subprocess
 import unittest
 from pathlib import Path
 
-from inputs import COMMENT
-from release_check import plan_of, read_checkout, select
 from running import environment
+from suites import SUITES
 
 # What .ci/run executes.
 CI_SCRIPTS = ("scripts/check", "scripts/server-tests.sh")
@@ -24,6 +23,7 @@ NOT_TESTS = {
 
 # In make's database: a target that is no path, its prerequisites, and the lines up to the next one.
 RULE = re.compile(r"(?<!# Not a target:)\n([a-z][\w-]*):(?!=)(.*)((?:\n.+)*)")
+COMMENT = re.compile(r"^\s*#.*", re.MULTILINE)
 MAKE_CALL = re.compile(r"(?:\b|_)make +(?:-s +|-f \S+ +)*([a-z][\w-]*)")
 
 
@@ -39,9 +39,8 @@ def read_rules(more: str) -> dict[str, tuple[list[str], str]]:
 
 
 def commands_of_runs() -> str:
-    parts = select(plan_of(read_checkout()), [])
     scripts = (COMMENT.sub("", Path(script).read_text()) for script in CI_SCRIPTS)
-    return "\n".join([*scripts, *(part.command for part in parts.values())])
+    return "\n".join([*scripts, *(suite.command for suite in SUITES.values())])
 
 
 COMMANDS = commands_of_runs()
