@@ -91,10 +91,9 @@ AS 'MODULE_PATHNAME', 'store_ask_members';
 COMMENT ON FUNCTION store_internal.ask_members IS
 	'store.member_config of every other member, or why it could not be fetched';
 
--- The last three columns become a row of store.problems; see src/base/problem_codes.h.
+-- The last four columns become a row of store.problems; see src/base/problem_codes.h.
 CREATE OR REPLACE FUNCTION store_internal.compare_members(members jsonb)
-RETURNS TABLE (status text, member text, kind text, message text,
-	code text, concerned text[], object text)
+RETURNS TABLE (member text, kind text, message text, code text, concerned text[], object text)
 LANGUAGE sql VOLATILE
 SET search_path = pg_catalog, pg_temp
 SET jit = off
@@ -125,7 +124,7 @@ BEGIN ATOMIC
 			AND (kind <> 'role' OR value ~ '^(policy |store[.])'
 				OR (id, name) IN (SELECT item.id, item.name FROM item))
 	)
-	SELECT 'WARNING', member, kind,
+	SELECT member, kind,
 		format('role "%s" lacks %s on member "%s", unlike on member "%s"', name,
 			-- A member lists LOGIN only for a role that has access there.
 			coalesce(string_agg(concat(value, ' for ' || condition), ', '
@@ -135,24 +134,24 @@ BEGIN ATOMIC
 	FROM lack WHERE kind IN ('role', 'grant', 'key grant')
 	GROUP BY member, kind, name, holder
 	UNION ALL
-	SELECT 'WARNING', NULL, kind, format('%s %s differs between members: %s', kind, name,
+	SELECT NULL, kind, format('%s %s differs between members: %s', kind, name,
 		string_agg(format('"%s" on "%s"', value, member), ', ' ORDER BY member)),
 		CASE kind WHEN 'setting' THEN 'setting_differs' ELSE 'policy_differs' END,
 		array_agg(member ORDER BY member), name
 	FROM item WHERE kind IN ('setting', 'policy') AND (kind, name) IN (SELECT kind, name FROM lack)
 	GROUP BY kind, name
 	UNION ALL
-	SELECT 'WARNING', member, 'connection',
+	SELECT member, 'connection',
 		format('a new connection to member "%s" failed: %s', member, error),
 		'member_unreachable', ARRAY[member], NULL
 	FROM node WHERE error IS NOT NULL
 	UNION ALL
-	SELECT 'WARNING', f.member, f.kind, f.message, f.code, ARRAY[f.member], f.object
+	SELECT f.member, f.kind, f.message, f.code, ARRAY[f.member], f.object
 	FROM node, jsonb_to_recordset(findings)
 		AS f (member text, kind text, message text, code text, object text)
 	UNION ALL
 	-- While a CA is being renewed, a file can have an old and a new certificate for it.
-	SELECT 'WARNING', member, 'certificate',
+	SELECT member, 'certificate',
 		CASE WHEN max(not_after) IS NULL THEN format('could not read a certificate from "%s"', file)
 		ELSE format('certificate "%s" in "%s" %s on %s', subject, file,
 			CASE WHEN max(not_after) < now() THEN 'expired' ELSE 'expires' END,
@@ -163,19 +162,7 @@ BEGIN ATOMIC
 	FROM node, store.certificates WHERE self
 	GROUP BY member, file, subject
 	HAVING coalesce(max(not_after) < now() + interval '30 days', true)
-	ORDER BY 1, 3, 2, 4;
+	ORDER BY 2, 1, 3;
 END;
 COMMENT ON FUNCTION store_internal.compare_members IS
-	'the rows of store.check_members(), given the result of store_internal.ask_members()';
-
-CREATE OR REPLACE FUNCTION store.check_members()
-RETURNS TABLE (status text, member text, kind text, message text)
-LANGUAGE sql VOLATILE
-SET search_path = pg_catalog, pg_temp
-BEGIN ATOMIC
-	SELECT status, member, kind, message
-	FROM store_internal.compare_members(store_internal.ask_members());
-END;
-COMMENT ON FUNCTION store.check_members IS
-	'connect to every member and list differing roles, grants and settings, failing peer'
-	' credentials, and certificates of this node that expire within 30 days';
+	'the findings of the member check, given the result of store_internal.ask_members()';

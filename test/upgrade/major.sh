@@ -75,7 +75,8 @@ expect_agreement()
 	local findings
 
 	[[ $(storectl member sync --from "$1") == *"already agree"* ]] || die "roles differ from $1"
-	findings=$(sql "$1" 'SELECT * FROM store.check_members()')
+	findings=$(sql "$1" \
+		'SELECT * FROM store_internal.compare_members(store_internal.ask_members())')
 	[ -z "$findings" ] || die "$findings"
 	expect_ok
 }

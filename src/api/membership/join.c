@@ -454,5 +454,5 @@ join_finish(void)
 	if (problem_list_include(findings, HEALTH_GRANTS_DIFFER))
 		ereport(WARNING,
 				(errmsg("this node has joined, but its local grants differ from those of other members"),
-				 errhint("Create the roles and grants that store.check_members() lists.")));
+				 errhint("Create the roles and grants that store.problems lists.")));
 }

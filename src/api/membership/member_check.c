@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * member_check.c
- *	  Find what will break next, for store.health().
+ *	  Find what will break next, for store.problems.
  *
  * Local grants, settings and certificates belong to each server, and a fault in
  * them shows only at the next failover or reconnect.  The check opens a new
@@ -9,7 +9,7 @@
  * store.member_config.  store_internal.compare_members() has the rules.  The check also
  * compares the membership with store.initial_cluster, and the cluster IDs of both lists.
  *
- * store.health() must not wait for the network, so it reports the findings of the
+ * store.problems must not wait for the network, so it reports the findings of the
  * last run, which the cluster worker keeps in shared memory.
  *
  * Copyright (c) 2026, store contributors

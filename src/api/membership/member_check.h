@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * member_check.h
- *	  Find what will break next, for store.health().
+ *	  Find what will break next, for store.problems.
  *
  * Copyright (c) 2026, store contributors
  *

@@ -232,7 +232,8 @@ my @calls = (
 	q{SELECT store.snapshot_with_history(), store.is_purged(1)},
 	q{SELECT store.set_quota('/a/', 1, '1MB'); TABLE store.quotas;
 		SELECT store.remove_quota('/a/')},
-	'SELECT store.check_members(), store.export_access(), store_internal.raft_probe()',
+	'SELECT store_internal.compare_members(store_internal.ask_members())',
+	'SELECT store.export_access(), store_internal.raft_probe()',
 	q{SELECT store_internal.raft_meet('00000000-0000-0000-0000-000000000001', 'other', '', '', 0)},
 	"SELECT store_internal.raft_meet('$id', 'other', '', '', 2)",
 	q{SELECT store_internal.raft_stored('a')},

@@ -267,7 +267,7 @@ sql($three, q{SET client_min_messages = error; CREATE EXTENSION store;
 settle();
 is(sql($three, $ROLES), sql($one, $ROLES), 'so has a rebuilt member');
 is(ask(client($three, 'app'), $NAMESPACES), 'shop', 'whose groups have their privileges again');
-is(sql($three, q{SELECT count(*) FROM store.check_members()
+is(sql($three, q{SELECT count(*) FROM store_internal.compare_members(store_internal.ask_members())
 		WHERE message !~ 'member"|outsider|viewer'}),
 	0, 'the members do not differ');
 $cluster->is_verified('the members agree');

@@ -284,8 +284,8 @@ like(psql_as(login($member, a => 'store_peer'), 'SELECT 1'), qr/^1$/x,
 	"a member's certificate works");
 succeeds([ 'certs', '-d', $certs, qw(--revoke c) ], 'certs --revoke c');
 like(psql_as(login($member, a => 'store_peer'), 'SELECT 1'), qr/revoked/x, 'no longer');
-ok(await(a => q{SELECT count(*) > 0 FROM store.check_members()
-	WHERE member = 'c' AND message ~ 'server''s certificate.*revoked'}), 'nor does its server');
+ok(await(a => q{SELECT count(*) > 0 FROM store.problems
+	WHERE 'c' = ANY (members) AND message ~ 'server''s certificate.*revoked'}), 'nor does its server');
 fails([ 'certs', '-d', $certs, qw(--revoke b) ], 1, qr/no[ ]quorum.*storectl[ ]init/sx,
 	'a second member is not cut off meanwhile');
 fails([ 'certs', '-d', $certs, '--revoke', "$certs/b/server.crt" ],
@@ -323,7 +323,8 @@ ok(StoreCluster::poll('the list', sub { put_key("$certs/app", a => '/app/k', 1) 
 	'the etcd endpoint honors ssl_crl_file');
 is(put_key($blue, a => '/blue/k', 1), 0, 'and serves other clients');
 is(put_key("$top/foreign/admin", a => '/k', 1), 'TLS', 'but trusts no certificate in that file');
-like(sql(a => q{SELECT message FROM store.check_members() WHERE member = 'b'}), qr/ssl_crl_file/x,
+like(sql(a => q{SELECT message FROM store_internal.compare_members(store_internal.ask_members())
+	WHERE member = 'b'}), qr/ssl_crl_file/x,
 	'so do connections to other members');
 
 mkdir "$top/lists" or die "mkdir: $!\n";
@@ -331,7 +332,7 @@ capture(qw(openssl crl -in), $crl, -out => "$top/lists/list.crl");
 capture(qw(openssl rehash), "$top/lists");
 sql(a => "ALTER SYSTEM $_") for 'RESET ssl_crl_file', "SET ssl_crl_dir = '$top/lists'";
 sql(a => 'SELECT pg_reload_conf()');
-ok(await(a => q{SELECT count(*) > 0 FROM store.check_members()
-	WHERE member = 'b' AND message ~ 'ssl_crl_dir'}), 'they also honor ssl_crl_dir');
+ok(await(a => q{SELECT count(*) > 0 FROM store.problems
+	WHERE 'b' = ANY (members) AND message ~ 'ssl_crl_dir'}), 'they also honor ssl_crl_dir');
 
 done_testing();

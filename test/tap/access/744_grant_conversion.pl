@@ -119,7 +119,8 @@ File::Path::remove_tree("$top/c");
 succeeds([ 'init', "$certs/c", '-D', "$top/c", '-c', "unix_socket_directories=$top" ], 'init');
 is(psql_as($password =~ s/port=\d+/port=${\port('c')}/rx . ' password=another',
 		q{SELECT store.read_access('Pod', 'it''s', '', 'sql')}), 'some', 'the policy holds there');
-is(sql(c => 'SELECT count(*) FROM store.check_members()'), 0, 'and the members do not differ');
+is(sql(c => 'SELECT count(*) FROM store_internal.compare_members(store_internal.ask_members())'),
+	0, 'and the members do not differ');
 succeeds([qw(member sync --from a --yes)], 'member sync');
 is(sql(b => $VERIFIER), sql(c => $VERIFIER), 'leaves the replicated roles alone');
 

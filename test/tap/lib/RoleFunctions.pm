@@ -13,7 +13,7 @@ my %FUNCTIONS = (
 	register => [ 'write', q{'{}'} ], admit => [ 'admin', q{'ConfigMap', 'no.such_function'} ],
 	(map { $_ => [ 'monitor', '' ] } qw(node_status member_status copy_status health stat_get_raft
 		stat_get_peers stat_get_apply stat_get_requests stat_get_latency stat_get_watch
-		stat_get_disk stat_get_refused stat_get_etcd certificates ask_members quotas member_state
+		stat_get_disk stat_get_refused stat_get_etcd certificates quotas member_state
 		integrity_status damage_cases await_access cluster_roles cluster_grants
 		revoked_certificates)),
 	public_key => [ 'monitor', q{repeat('a', 64)} ],
@@ -25,8 +25,7 @@ my %FUNCTIONS = (
 	retire_role => [ 'superuser', q{'role0', 'a', false} ],
 	sync_role => [ 'superuser', q{'other', 'a', 'password', '{}'} ],
 	sync_login => [ 'superuser', q{'role0', 'a', 'password', true} ],
-	check_members => [ 'monitor', '', 'partly' ],
-	compare_members => [ 'monitor', q{'[]'}, 'partly' ],
+	ask_members => [ 'superuser', '' ], compare_members => [ 'superuser', q{'[]'} ],
 	compact => [ 'admin', '1' ], leave => [ 'admin', '' ],
 	(map { $_ => [ 'admin', q{'nobody'} ] } qw(remove_member promote transfer_leadership)),
 	(map { $_ => [ 'admin', q{'/none/'} ] } qw(set_quota remove_quota)),

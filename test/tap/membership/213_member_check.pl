@@ -1,4 +1,4 @@
-# store.health() and store.check_members() report what will break next: differing roles,
+# store.health() and store.problems report what will break next: differing roles,
 # grants and settings, expiring certificates, and peer credentials that no longer work.
 
 use strict;
@@ -18,11 +18,13 @@ sub sql
 	return $node->safe_psql('postgres', $sql);
 }
 
+# Compare now: store.problems has the findings of the last run.
 sub findings
 {
 	my ($node) = @_;
 
-	return sql($node, 'SET ROLE pg_monitor; SELECT status, message FROM store.check_members()');
+	return sql($node,
+		'SELECT code, message FROM store_internal.compare_members(store_internal.ask_members())');
 }
 
 is(findings($two), '', 'equal members have no findings');
@@ -32,8 +34,8 @@ StoreCluster::becomes_healthy($two, 'and are healthy');
 # Only one of the two older members has this role.
 my $reader = q{CREATE ROLE reader; SELECT store.grant_read('reader')};
 sql($one, $reader);
-like(findings($two), qr/^WARNING\|role "reader" lacks policy read_\w+ on store.resources/,
-	'a grant on a minority is a warning');
+like(findings($two), qr/^grants_differ\|role "reader" lacks policy read_\w+ on store.resources/,
+	'a grant on a minority is a finding');
 
 my $three = $cluster->add_server('node3', steady => 1);
 $cluster->start_endpoint($three);
@@ -51,23 +53,23 @@ $three->reload;
 StoreCluster::becomes_healthy($three, 'with all grants it is healthy');
 
 sql($two, q{SELECT store.revoke_read('reader')});
-like(findings($one), qr/^WARNING.* on member "node2"/, 'the others warn of a revocation');
+like(findings($one), qr/^grants_differ.* on member "node2"/, 'the others warn of a revocation');
 sql($_, q{SELECT store.grant_read('reader', kind => 'Pod')}) for $one, $two;
 sql($_, q{SELECT store.grant_read('reader', kind => 'Job')}) for $two, $three;
 like(findings($_), qr/for \(kind = 'Job'::text\) on member "node1"/,
 	$_->name . ' names the scope of a missing grant') for $one, $two;
-like(findings($two), qr/\A(?:WARNING.*\n?){3}\z/, 'each difference is a finding');
+like(findings($two), qr/\A(?:grants_differ.*\n?){3}\z/, 'each difference is a finding');
 $cluster->sql_everywhere('DROP OWNED BY reader');
 
 sql($two, 'ALTER ROLE app PASSWORD NULL');
-like(findings($one), qr/^WARNING\|role "app" lacks a password on member "node2"/, 'attributes');
+like(findings($one), qr/^grants_differ\|role "app" lacks a password on member "node2"/, 'attributes');
 sql($two, q{ALTER ROLE app PASSWORD 'secret'; CREATE ROLE guest IN ROLE app});
 like(findings($one), qr/role "guest" lacks policy write_/, 'role memberships');
 sql($two, 'DROP ROLE guest');
 
 $cluster->sql_everywhere(q{ALTER ROLE reader PASSWORD 'secret'});
 sql($two, q{SELECT store.grant_read('reader')});
-like(findings($one), qr/\A(?:WARNING.*lacks policy read_.*\n?){2}\z/,
+like(findings($one), qr/\A(?:grants_differ.*lacks policy read_.*\n?){2}\z/,
 	'a member without the grant is not said to lack the password');
 sql($two, 'DROP OWNED BY reader');
 
