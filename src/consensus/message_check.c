@@ -84,7 +84,7 @@ check_content(const char *data, Size length)
 	return problem;
 }
 
-/* A member of a predecessor is retired as if fenced, which all releases understand. */
+/* A member of a predecessor is retired as if fenced. */
 static bool
 refuse_stranger(const MessageHeader *header, Refusal *refusal)
 {

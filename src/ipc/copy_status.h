@@ -21,11 +21,11 @@
 #include "protocol/member_list.h"
 #include "utils/timestamp.h"
 
-/* Of what a copy consists; raised when an older receiver could not digest it. */
+/*
+ * Of what a copy consists; raised when an older receiver could not digest it.  Release 0.4
+ * announces 1 for the same content if store.cluster_data is empty.
+ */
 #define COPY_FORMAT		2
-
-/* That of release 0.1, without store.cluster_data; sent while that table is empty. */
-#define COPY_FORMAT_0_1	1
 
 /* Copies that one node sends at the same time. */
 #define COPY_MAX_SENDERS	4

@@ -11,7 +11,6 @@
 
 #include "access/xact.h"
 #include "base/clock.h"
-#include "base/release.h"
 #include "executor/spi.h"
 #include "fmgr.h"
 #include "membership/revision_clock.h"
@@ -52,7 +51,6 @@ static struct
 	bool		only_advances;
 	KeptHistory kept;
 	bool		is_lossy;		/* the state or the history was corrupt */
-	const char *limitation;		/* of keeping it with the installed SQL objects, or NULL */
 }			founding;
 
 /* ------------------------------------------------------------------------
@@ -241,9 +239,7 @@ locate_history(void *arg)
 static void
 describe_history(void *arg)
 {
-	/* The SQL objects of 0.1 lack some of the tables, and keep no history. */
-	if (release_installed() >= RELEASE_0_2)
-		founding.kept = history_jump_describe(GetActiveSnapshot());
+	founding.kept = history_jump_describe(GetActiveSnapshot());
 }
 
 /* Keep the history if it is intact.  Returns the damage, or NULL. */
@@ -356,12 +352,11 @@ describe_loss(const FormerMember *former, uint64 applied)
 static char *
 add_history_loss(char *loss, const char *damage)
 {
-	const char *lost = founding.kept.last != 0 ? founding.limitation : NULL;
+	const char *lost;
 
-	if (damage != NULL)
-		lost = psprintf("The history was discarded, because it is corrupt: %s.", damage);
-	if (lost == NULL)
+	if (damage == NULL)
 		return loss;
+	lost = psprintf("The history was discarded, because it is corrupt: %s.", damage);
 	ereport(LOG, (errmsg("could not keep all of the history"), errdetail_internal("%s", lost)));
 	return loss == NULL ? pstrdup(lost) : psprintf("%s %s", loss, lost);
 }
@@ -410,7 +405,6 @@ found_cluster(const FormerMember *former, uint64 applied)
 	}
 	founding.is_lossy = is_corrupt || history_damage != NULL;
 	worker_begin("founding a new cluster");
-	founding.limitation = history_jump_limitation();
 	founding_describe_cluster(next);
 	if (former->state.node_id != 0 && former->state.stage != STAGE_UNJOINED)
 		next->cluster_id = cluster_id_draw(&former->state.cluster_id, GetCurrentTimestamp());

@@ -32,7 +32,6 @@
 #include "commands/user.h"
 #include "base/clock.h"
 #include "base/compat.h"
-#include "base/release.h"
 #include "executor/spi.h"
 #include "ipc/damage.h"
 #include "ipc/end_session.h"
@@ -95,9 +94,8 @@ access_worker_is_due(void)
 bool
 access_worker_has_work(void)
 {
-	return release_installed() >= RELEASE_0_4 &&
-		(revocation_list_exists() || access_count(SnapshotSelf, ACCESS_ROLE_SECTION) > 0 ||
-		 access_count(SnapshotSelf, ACCESS_REVOKED_SECTION) > 0);
+	return revocation_list_exists() || access_count(SnapshotSelf, ACCESS_ROLE_SECTION) > 0 ||
+		access_count(SnapshotSelf, ACCESS_REVOKED_SECTION) > 0;
 }
 
 /* ------------------------------------------------------------------------
@@ -397,7 +395,7 @@ make_pass(const AccessScope *scope, bool is_first)
 
 	worker_begin("comparing roles");
 	MemoryContextSwitchTo(context);
-	if (release_installed() >= RELEASE_0_4 && may_run())
+	if (may_run())
 	{
 		if (is_first)
 			lock_for_granting();

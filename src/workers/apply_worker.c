@@ -203,9 +203,6 @@ apply_entry(const LogEntry *entry)
 					break;
 				state_machine_apply_version(membership.version);
 
-				/* The records may have come from a backup before the extension was updated. */
-				if (membership.version >= ACCESS_VERSION && access_worker_has_work())
-					access_invalidate();
 				keep_answer(&membership.request, NULL, entry->index);
 				break;
 			}

@@ -51,6 +51,13 @@
 /* Longest silence of the other side that is not taken for its end. */
 #define PATIENCE_MS		60000
 
+/* Values travel as they are stored, if this server can decompress whatever the sender has. */
+#ifdef USE_LZ4
+#define PACKS_VALUES	true
+#else
+#define PACKS_VALUES	false
+#endif
+
 /* Between two updates of the progress. */
 #define PROGRESS_ROWS	256
 
@@ -61,8 +68,6 @@ static struct
 	uint64		wanted_index;	/* what the leader told this node to reach */
 
 	/* the copy */
-	uint64		format;
-	bool		packs_values;
 	AppliedPosition state;
 	uint64		term;
 	bytea	   *membership;
@@ -121,20 +126,6 @@ number(PeerRows *rows, int column)
 	return strtou64(peer_text(rows, column), NULL, 10);
 }
 
-/* Tell whether the sender can pack values, and this server can decompress whatever it has. */
-static bool
-can_pack_values(void)
-{
-#ifdef USE_LZ4
-	return peer_query(worker.session,
-					  "SELECT 1 WHERE pg_catalog.has_function_privilege("
-					  "pg_catalog.to_regprocedure('store_internal.raft_stored(pg_catalog.bytea)'),"
-					  " 'EXECUTE')", 0, NULL)->n_rows == 1;
-#else
-	return false;
-#endif
-}
-
 /* Begin the transaction over there, and learn what it has to offer. */
 static void
 begin_copy(const NodeStatus *node, const CopyRequest *request)
@@ -159,8 +150,7 @@ begin_copy(const NodeStatus *node, const CopyRequest *request)
 		ereport(ERROR,
 				(errcode(ERRCODE_PROTOCOL_VIOLATION),
 				 errmsg("the peer did not send a Raft snapshot header")));
-	worker.format = number(rows, 0);
-	if (worker.format < COPY_FORMAT_0_1 || worker.format > COPY_FORMAT)
+	if (number(rows, 0) > COPY_FORMAT)
 		ereport(ERROR,
 				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 				 errmsg("the Raft snapshot has format %s, but this server supports format %d",
@@ -259,19 +249,16 @@ check_rows(uint64 n_came, uint64 n_sent, const char *whose)
 						   n_came, whose, n_sent)));
 }
 
-static bool
+static void
 begin_part(StatePart part)
 {
 	bool		is_history = part >= STATE_EVENTS;
 
-	if (part == STATE_CLUSTER_DATA && worker.format == COPY_FORMAT_0_1)
-		return false;
 	enter(is_history ? COPY_COPYING_EVENTS : COPY_COPYING_RESOURCES);
 	worker.rows_done = is_history ? &worker.progress.events_done : &worker.progress.resources_done;
 	worker.rows_before = *worker.rows_done;
 	worker.length = worker.position = 0;
-	peer_copy_begin(worker.session, state_copy_query(part, worker.packs_values));
-	return true;
+	peer_copy_begin(worker.session, state_copy_query(part, PACKS_VALUES));
 }
 
 static void
@@ -296,14 +283,13 @@ connect_to_sender(const NodeStatus *node, const CopyRequest *request, const Memb
 
 	worker.session = peer_open(peer->conninfo, PATIENCE_MS, "copy to");
 	begin_copy(node, request);
-	worker.packs_values = can_pack_values();
 	check_membership();
 }
 
 static void
 receive_state(void)
 {
-	StateSource source = {begin_part, feed_copy, end_part, worker.packs_values};
+	StateSource source = {begin_part, feed_copy, end_part, PACKS_VALUES};
 
 	state_copy_install(&worker.state, &source);
 	check_rows(worker.progress.resources_done, worker.progress.resources_total, "all tables");

@@ -71,7 +71,7 @@ static uint64 settled_index = 0;	/* no deletion up to it is needed any more */
 static uint64 behind_since_ms = 0;	/* when work on later ones began; 0: it has not */
 
 /*
- * The applied index when this process first saw protocol version 2; -1 until then.  Earlier
+ * The applied index when this process first knew the protocol version; -1 until then.  Earlier
  * imports may look like ordinary writes, so only dependents created after this index are
  * collected for a deletion that preceded them.
  */
@@ -162,24 +162,21 @@ read_pages(void)
 static bool
 propose_garbage(void)
 {
-	static SPIPlanPtr plans[2];
-	SPIPlanPtr *plan = &plans[imports_marked_since >= 0];
+	static SPIPlanPtr plan = NULL;
 	Oid			types[] = {TEXTARRAYOID, INT4OID, INT4OID, INT4OID, INT8OID};
 	Datum		args[] = {
 		suspects, Int32GetDatum(first_suspect), Int32GetDatum(first_suspect + n_together - 1),
 		Int32GetDatum(BATCH_ROWS), Int64GetDatum(imports_marked_since)
 	};
 
-	if (*plan == NULL)
+	if (plan == NULL)
 	{
-		*plan = SPI_prepare(imports_marked_since >= 0 ?
-							"SELECT * FROM store_internal.find_garbage($1[$2:$3], $4, $5)" :
-							"SELECT * FROM store_internal.garbage($1[$2:$3], $4)",
-							lengthof(types), types);
-		if (*plan == NULL || SPI_keepplan(*plan) != 0)
+		plan = SPI_prepare("SELECT * FROM store_internal.find_garbage($1[$2:$3], $4, $5)",
+						   lengthof(types), types);
+		if (plan == NULL || SPI_keepplan(plan) != 0)
 			elog(ERROR, "could not prepare a query on the store");
 	}
-	if (SPI_execute_plan(*plan, args, NULL, false, 0) != SPI_OK_SELECT)
+	if (SPI_execute_plan(plan, args, NULL, false, 0) != SPI_OK_SELECT)
 		elog(ERROR, "could not look for garbage");
 	(void) housekeeping_propose_rows();
 	return SPI_processed > 0;
@@ -228,10 +225,11 @@ void
 garbage_tend(void)
 {
 	uint64		now_ms = monotonic_ms();
+	bool		knows_version = status_version() != 0;
 
-	if (imports_marked_since < 0 && status_version() >= 2)
+	if (imports_marked_since < 0 && knows_version)
 		imports_marked_since = (int64) pg_atomic_read_u64(&progress->applied_index);
-	if (!status_is_leader() || status_version() == 0)
+	if (!status_is_leader() || !knows_version)
 	{
 		suspects_forget();
 		forget_suspects();

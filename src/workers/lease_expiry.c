@@ -67,26 +67,19 @@ find_frozen(void *is_frozen, const KeyValue *kv)
 	return !*(bool *) is_frozen;
 }
 
-/*
- * Propose a revocation, unless it would be refused until a large deletion has ended.  Command
- * version 1 cannot name the grant, and ignores that field.
- */
+/* Propose a revocation, unless it would be refused until a large deletion has ended. */
 static bool
 propose_expiry(KeyStore *keys, uint64 term, int64 id)
 {
 	bool		must_wait = large_deletion_freezes_lease(id);
 	StringInfoData request;
-	Command		command = {
-		.op = COMMAND_KEYS,
-		.key_method = status_version() >= 2 ? KEY_LEASE_EXPIRE : KEY_LEASE_REVOKE
-	};
+	Command		command = {.op = COMMAND_KEYS, .key_method = KEY_LEASE_EXPIRE};
 
 	initStringInfo(&request);
 	response_number(&request, PB_EXPIRE_ID, id);
 	response_number(&request, PB_EXPIRE_GRANTED_AT, lease_store_granted_at(id));
 	command.key_request = (Bytes) {request.data, request.len};
-	if (!must_wait && status_version() >= 3 &&
-		large_deletion_wrap(keys, KEY_LEASE_EXPIRE, &command.key_request))
+	if (!must_wait && large_deletion_wrap(keys, KEY_LEASE_EXPIRE, &command.key_request))
 	{
 		command.key_method = KEY_SCHEDULE;
 		must_wait = large_deletion_index() != 0;

@@ -22,7 +22,6 @@
 #include "membership/apply_health.h"
 #include "base/clock.h"
 #include "common/pg_prng.h"
-#include "base/release.h"
 #include "membership/divergence.h"
 #include "membership/disk_health.h"
 #include "ipc/damage.h"
@@ -72,9 +71,6 @@
 
 /* The first requests to fetch a copy are ignored: one may be stale after an install. */
 #define COPY_BEATS	3
-
-/* Older members would answer a read before its announced index is committed. */
-#define ANNOUNCEMENTS_VERSION	3
 
 static struct
 {
@@ -412,11 +408,8 @@ note_origins(uint32 n)
 			continue;
 		origin = request.origin;
 		send_queue_note_origin(origin, raft_last_index(&worker.node));
-		if (status_version() >= ANNOUNCEMENTS_VERSION)
-		{
-			new_event(RAFT_AWAITED)->u.peer.peer = origin;
-			step(NULL);
-		}
+		new_event(RAFT_AWAITED)->u.peer.peer = origin;
+		step(NULL);
 	}
 }
 
@@ -830,8 +823,8 @@ read_tables(void *arg)
 	opening->problem = recovery_begin_start(&opening->log.state);
 	reserved_connections_read_roles();
 
-	/* A lone member can fence no other, and a move is checked with the SQL objects of 0.3. */
-	if (opening->log.membership.n_members == 1 || release_installed() < RELEASE_0_3)
+	/* A lone member can fence no other. */
+	if (opening->log.membership.n_members == 1)
 		callers_confirm_address();
 }
 

@@ -23,7 +23,6 @@
 #include "membership/reserved_connections.h"
 #include "membership/standing.h"
 #include "base/clock.h"
-#include "base/release.h"
 #include "ipc/worker.h"
 #include "storage/ipc.h"
 #include "utils/memutils.h"
@@ -83,7 +82,7 @@ check_cluster(void)
 
 	/* On a full server, a newly granted role cannot connect to make itself known. */
 	reserved_connections_read_roles();
-	again_ms = release_installed() >= RELEASE_0_3 ? rivals_check() : -1;
+	again_ms = rivals_check();
 	worker_commit();
 	if (standing_published() == STANDING_JOINED)
 	{

@@ -165,8 +165,7 @@ store_raft_copy(PG_FUNCTION_ARGS)
 	sent.resources_total = count_rows("raft_resources") + count_rows("raft_keys") +
 		count_rows("raft_leases");
 	sent.events_total = count_rows("raft_events") + count_rows("raft_key_events");
-	row_put(&row, Int32GetDatum(cluster_data_exists() && count_rows("raft_cluster_data") > 0 ?
-								COPY_FORMAT : COPY_FORMAT_0_1), false);
+	row_put(&row, Int32GetDatum(COPY_FORMAT), false);
 	row_put_bigint(&row, position.index);
 	row_put_bigint(&row, term_of(position.index));
 	row_put_bigint(&row, position.floor);

@@ -27,7 +27,6 @@
 #include "base/clock.h"
 #include "base/compat.h"
 #include "base/initial_cluster.h"
-#include "base/release.h"
 #include "executor/spi.h"
 #include "storage/lmgr.h"
 #include "utils/array.h"
@@ -54,7 +53,7 @@ STORE_FUNCTION(store_ask_members);
 	"  FROM pg_policy WHERE polrelid IN ('store.resources'::regclass, 'store.keys'::regclass))" \
 	" FROM store_internal.raft_probe()"
 
-/* The columns of both queries.  The SQL objects before 0.4 have only the first. */
+/* The columns of FINDINGS_QUERY. */
 enum
 {
 	FINDING_MESSAGE = 1,
@@ -65,8 +64,6 @@ enum
 
 #define FINDINGS_QUERY \
 	"SELECT message, code, concerned, object FROM store_internal.compare_members($1)"
-#define OLD_FINDINGS_QUERY \
-	"SELECT message FROM store_internal.compare_members($1)"
 
 /* Run PEER_QUERY.  On any failure, return NULL and set *error. */
 static PeerRows *
@@ -160,7 +157,7 @@ append_peer(StringInfo json, StringInfo findings, const NodeStatus *node, const 
 	if (error == NULL)
 		appendStringInfo(json, ", \"config\": %s, \"scopes\": %s", peer_text(rows, 0),
 						 peer_text(rows, 3));
-	else if (error->sqlerrcode != ERRCODE_UNDEFINED_TABLE)	/* not upgraded yet */
+	else
 	{
 		appendStringInfoString(json, ", \"error\": ");
 		escape_json(json, bootstrap_describe(error));
@@ -233,16 +230,13 @@ finding_text(HeapTuple row, int column)
 static Problem *
 read_finding(HeapTuple row)
 {
-	Problem    *problem = problem_make(HEALTH_UNCLASSIFIED_FINDING,
+	Problem    *problem = problem_make(problem_code_by_name(finding_text(row, FINDING_CODE)),
 									   finding_text(row, FINDING_MESSAGE));
 	Datum		members;
 	Datum	   *names;
 	int			n_names;
 	bool		isnull;
 
-	if (SPI_tuptable->tupdesc->natts < FINDING_CODE)
-		return problem;
-	problem->code = problem_code_by_name(finding_text(row, FINDING_CODE));
 	members = SPI_getbinval(row, SPI_tuptable->tupdesc, FINDING_MEMBERS, &isnull);
 	Assert(!isnull);
 	deconstruct_array(DatumGetArrayTypeP(members), TEXTOID, -1, false, TYPALIGN_INT,
@@ -282,8 +276,6 @@ member_check_run(void)
 
 	/* This is when to try again if this run does not finish. */
 	pg_atomic_write_u64(&progress->check_due_ms, due);
-	if (release_installed() < RELEASE_0_2)
-		return;
 	members = ask_members();
 
 	/* Findings from before a join concern another cluster. */
@@ -299,10 +291,8 @@ member_check_run(void)
 		LockDatabaseObject(ExtensionRelationId, extension, 0, AccessShareLock);
 	if (OidIsValid(extension) && epoch == pg_atomic_read_u64(&progress->epoch))
 	{
-		const char *query = release_installed() >= RELEASE_0_4 ?
-			FINDINGS_QUERY : OLD_FINDINGS_QUERY;
-
-		if (SPI_execute_with_args(query, 1, &type, &members, NULL, false, 0) != SPI_OK_SELECT)
+		if (SPI_execute_with_args(FINDINGS_QUERY, 1, &type, &members, NULL, false, 0) !=
+			SPI_OK_SELECT)
 			elog(ERROR, "could not compare the members");
 
 		/* A reload during this run has asked for another one; keep that. */

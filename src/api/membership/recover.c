@@ -16,7 +16,6 @@
 
 #include "base/clock.h"
 #include "base/compat.h"
-#include "base/release.h"
 #include "base/subtransaction.h"
 #include "ipc/damage.h"
 #include "ipc/raft_queue.h"
@@ -110,10 +109,6 @@ static void
 check_founder(void)
 {
 	rivals_check_recovery();
-
-	/* Older SQL objects have no other way to continue, so founding only warns. */
-	if (release_installed() < RELEASE_0_3)
-		return;
 	integrity_require(PART_STATE | PART_HISTORY, NULL, "create a new cluster from",
 					  "Use another member, or restore a backup. To continue with what is left of this one, call store.detach() and store.force_new_cluster().");
 }

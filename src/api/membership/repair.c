@@ -310,8 +310,6 @@ describe_failure(const ErrorData *error)
 	if (error->sqlerrcode == ERRCODE_FEATURE_NOT_SUPPORTED ||
 		error->sqlerrcode == ERRCODE_DUPLICATE_OBJECT)
 		return refuse(error->message, REBUILD_ADVICE);
-	if (error->sqlerrcode == ERRCODE_UNDEFINED_FUNCTION)
-		return refuse("the leader has not been updated to version 0.4", REBUILD_ADVICE);
 	return problem_make(HEALTH_REPAIR_WAITING,
 						psprintf("its repair waits for a verified majority; if there will be none,"
 								 " run \"storectl recover\": %s", bootstrap_describe(error)));

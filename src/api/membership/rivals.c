@@ -67,7 +67,6 @@ STORE_FUNCTION(store_raft_meet);
 typedef struct Meeting
 {
 	const Member *member;		/* who should */
-	bool		is_too_old;		/* the server lacks raft_meet() */
 	pg_uuid_t	cluster_id;		/* these two are also set by a refusal that names a cluster */
 	bool		takes_part;
 	bool		has_answered;	/* as a joined node; else the rest is unset */
@@ -210,7 +209,6 @@ may_claim(const NodeStatus *node, const Member *member)
 static void
 read_refusal(Meeting *meeting, const ErrorData *error)
 {
-	meeting->is_too_old = error->sqlerrcode == ERRCODE_UNDEFINED_FUNCTION;
 	if (error->sqlerrcode == ERRCODE_SQLCLIENT_UNABLE_TO_ESTABLISH_SQLCONNECTION && error->detail)
 		meeting->takes_part = cluster_id_find(error->detail, RECOVERED_MARK, &meeting->cluster_id);
 }
@@ -388,7 +386,7 @@ rivals_check(void)
 			return MEET_AGAIN_MS;
 		if (other.is_compared && log_position_has_forked(&other.ours, &other.theirs))
 			forked = lappend(forked, pstrdup(member->member.name));
-		if ((other.is_too_old || (is_same_cluster(node, &other) && other.takes_part)) &&
+		if (is_same_cluster(node, &other) && other.takes_part &&
 			!check_address(node, other.our_address))
 			return MEET_AGAIN_MS;
 	}

@@ -355,8 +355,8 @@ state_copy_install(const AppliedPosition *position, const StateSource *source)
 	{
 		if (part == STATE_KEYS)
 			key_identity_open();
-		if (source->begin((StatePart) part))
-			digest += receive_rows(source, (StatePart) part, position->floor);
+		source->begin((StatePart) part);
+		digest += receive_rows(source, (StatePart) part, position->floor);
 	}
 	digest += state_machine_auxiliary_digest(SnapshotSelf);
 	if (digest != position->digest)
@@ -371,8 +371,8 @@ state_copy_install(const AppliedPosition *position, const StateSource *source)
 	history_open();
 	for (int part = STATE_EVENTS; part < N_STATE_PARTS; part++)
 	{
-		if (source->begin((StatePart) part))
-			(void) receive_rows(source, (StatePart) part, position->floor);
+		source->begin((StatePart) part);
+		(void) receive_rows(source, (StatePart) part, position->floor);
 	}
 
 	state_machine_move_to(position);

@@ -51,7 +51,7 @@ extern List *state_copy_tables(void);
 /* Delivers one part after the other, as COPY data in binary format. */
 typedef struct StateSource
 {
-	bool		(*begin) (StatePart part);	/* false if the sender has no such part */
+	void		(*begin) (StatePart part);
 	copy_data_source_cb read;
 	void		(*end) (StatePart part, uint64 n_rows);
 	bool		packs_values;
