@@ -14,6 +14,7 @@
  */
 #include "consensus/configuration.h"
 
+#include "access/xact.h"
 #include "base/release.h"
 #include "ipc/worker.h"
 
@@ -62,6 +63,7 @@ configuration_notice_update(uint64 now_ms)
 {
 	static uint64 checked_ms = 0;
 
+	Assert(status_is_worker(WORKER_RAFT) && !IsTransactionState());
 	if (this_node.origin.understands == COMMAND_VERSION || now_ms - checked_ms < UPDATE_CHECK_MS)
 		return;
 	checked_ms = now_ms;
@@ -71,6 +73,8 @@ configuration_notice_update(uint64 now_ms)
 void
 configuration_init(const RaftLogContents *contents)
 {
+	Assert(status_is_worker(WORKER_RAFT) && this_node.transport == NULL);
+	Assert(contents->previous_membership_index <= contents->membership_index);
 	this_node = (ThisNode) {
 		.id = contents->state.node_id,
 		.origin = {
@@ -95,6 +99,7 @@ configuration_append(uint64 index, const char *data, uint32 length)
 	Membership	next;
 	const char *problem = membership_decode(data, length, &next);
 
+	Assert(index > current_index);
 	if (problem != NULL)
 		ereport(ERROR,
 				(errcode(ERRCODE_DATA_CORRUPTED),
@@ -110,6 +115,7 @@ configuration_append(uint64 index, const char *data, uint32 length)
 void
 configuration_truncate(uint64 from)
 {
+	Assert(from > 0);
 	if (current_index < from)
 		return;
 	if (previous_index >= from)
@@ -154,6 +160,7 @@ configuration_notes(uint64 id)
 	static MemberNotes all[RAFT_MAX_MEMBERS];
 	MemberNotes *unused = NULL;
 
+	Assert(status_is_worker(WORKER_RAFT));
 	for (int i = 0; i < lengthof(all); i++)
 	{
 		if (id != 0 && all[i].id == id)

@@ -57,6 +57,7 @@ write_buffer(void)
 	int			written = FileWrite(file, buffer.data, buffer.len, file_size,
 									PG_WAIT_EXTENSION);
 
+	Assert(file >= 0);
 	if (written != buffer.len)
 	{
 		if (written >= 0)
@@ -74,6 +75,7 @@ begin_recording(const struct raft *node)
 	struct raft_record_header header;
 	char		path[MAXPGPATH];
 
+	Assert(file < 0 && !failed);
 	snprintf(path, sizeof(path), "%s/raft-" INT64_FORMAT ".rec",
 			 directory, (int64) GetCurrentTimestamp());
 	file = PathNameOpenFile(path, O_CREAT | O_EXCL | O_WRONLY | PG_BINARY);

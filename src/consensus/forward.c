@@ -16,6 +16,7 @@
  */
 #include "consensus/forward.h"
 
+#include "consensus/ready.h"
 #include "protocol/command.h"
 #include "consensus/configuration.h"
 #include "consensus/group_commit.h"
@@ -53,6 +54,8 @@ forward_send(uint64 leader, uint64 term, uint64 now_ms, LogEntry *batch)
 {
 	StringInfoData buffer;
 
+	Assert(leader != 0 && leader != this_node.id);
+	Assert(ready_term_is_durable());
 	if (!proposals_is_due(now_ms))
 		return;
 	initStringInfo(&buffer);
@@ -97,6 +100,7 @@ begin_term(uint64 term)
 		.hcxt = TopMemoryContext
 	};
 
+	Assert(term > taken_term);
 	if (taken != NULL)
 		hash_destroy(taken);
 	taken = hash_create("store forwarded requests", 256, &control,
@@ -128,6 +132,7 @@ is_new(const RequestId *request, uint64 incarnation)
 void
 forward_receive(const Message *message, uint64 term)
 {
+	Assert(message->header.kind == MESSAGE_FORWARD);
 	if (message->term != term)
 		return;
 	if (taken == NULL || taken_term != term)

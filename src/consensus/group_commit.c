@@ -56,6 +56,7 @@ note_time(uint64 now_ms)
 	uint64		took_ms = now_ms - timing.since_ms;
 	uint64		period = now_ms / PERIOD_MS;
 
+	Assert(timing.index != 0 && now_ms >= timing.since_ms);
 	if (timing.period != period)
 	{
 		timing.fastest_ms[1] = timing.period + 1 == period ? timing.fastest_ms[0] : took_ms;
@@ -104,6 +105,7 @@ gathering_ms(void)
 void
 group_commit_note(uint64 now_ms, uint64 term, uint64 commit_index)
 {
+	Assert(term >= batch.term);
 	if (batch.term != term)
 	{
 		memset(&batch, 0, sizeof(batch));
@@ -169,6 +171,8 @@ is_gathered(const LogEntry *entries, uint32 n)
 void
 group_commit_proposed(uint64 now_ms, const LogEntry *entries, uint32 n, uint64 last_index)
 {
+	Assert(n > 0 && n <= GROUP_COMMIT_WRITES);
+	Assert(last_index >= batch.last_index + n);
 	batch.was_gathered = is_gathered(entries, n);
 	batch.was_near = batch.committed_ms == 0 ||
 		now_ms < batch.committed_ms + GROUP_COMMIT_NEAR_MS;

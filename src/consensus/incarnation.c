@@ -17,6 +17,7 @@
 #include "access/tableam.h"
 #include "access/xact.h"
 #include "base/compat.h"
+#include "ipc/node_status.h"
 #include "storage/lmgr.h"
 #include "storage/spin.h"
 #include "state/table/table_writer.h"
@@ -138,6 +139,8 @@ incarnation_is_unheard(uint64 member, uint64 incarnation, uint64 number)
 static void
 publish(int place, const MemberIncarnation *noted)
 {
+	Assert(status_is_worker(WORKER_RAFT));
+	Assert(place >= 0 && place < MAX_INCARNATIONS);
 	SpinLockAcquire(&shared->mutex);
 	shared->incarnations[place] = *noted;
 	SpinLockRelease(&shared->mutex);
@@ -150,6 +153,7 @@ incarnation_load(void)
 	MemberIncarnation incarnations[MAX_INCARNATIONS] = {{0}};
 	int			n = 0;
 
+	Assert(status_is_worker(WORKER_RAFT) && IsTransactionState());
 	table_reader_open(&reader, table_oid("raft_starts"), NULL);
 	while (n < MAX_INCARNATIONS && table_reader_next(&reader, ForwardScanDirection))
 	{
@@ -178,6 +182,8 @@ save(uint64 member, const MemberIncarnation *noted)
 	bool		isnull[STARTS_COLUMNS] = {false};
 	TupleTableSlot *slot;
 
+	Assert(status_is_worker(WORKER_RAFT) && IsTransactionState());
+	Assert(noted == NULL || noted->member == member);
 	slot = table_writer_find(writer, table_writer_index(writer, "raft_starts_pkey"), &key, isnull);
 	if (noted != NULL)
 	{
@@ -219,6 +225,10 @@ incarnation_note(uint64 member, uint64 incarnation, Membership *current)
 	MemberIncarnation noted = {.member = member, .incarnation = incarnation};
 	int			place = find(member);
 
+	Assert(place < 0 ||
+		   INCARNATION_COUNT(incarnation) >=
+		   INCARNATION_COUNT(shared->incarnations[place].incarnation));
+	Assert(place < 0 || !shared->incarnations[place].lost_data);
 	if (place >= 0)
 		noted.applied = noted.saved = shared->incarnations[place].applied;
 	else
@@ -249,6 +259,7 @@ incarnation_note_applied(uint64 member, uint64 index)
 {
 	int			place = find(member);
 
+	Assert(status_is_worker(WORKER_RAFT));
 	if (place < 0 || index <= shared->incarnations[place].applied)
 		return;
 	SpinLockAcquire(&shared->mutex);
@@ -268,6 +279,7 @@ incarnation_save_applied(void)
 
 		if (noted->saved == noted->applied)
 			continue;
+		Assert(noted->saved < noted->applied);
 		if (!locked && !ConditionalLockRelationOid(table_oid("raft_starts"), RowExclusiveLock))
 			return;
 		locked = true;
@@ -279,6 +291,7 @@ incarnation_save_applied(void)
 void
 incarnation_forget(void)
 {
+	Assert(status_is_worker(WORKER_RAFT) && IsTransactionState());
 	table_truncate("raft_starts");
 	SpinLockAcquire(&shared->mutex);
 	memset(shared->incarnations, 0, sizeof(shared->incarnations));

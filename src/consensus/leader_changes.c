@@ -69,6 +69,7 @@ leader_changes_note(const struct raft_event *event, const struct raft_update *up
 {
 	bool		changed = update->term != before.term || update->leader != before.leader;
 
+	Assert((update->state == RAFT_LEADER) == (update->leader == this_node.id));
 	if (is_standing(update))
 		stats_add(STAT_ELECTIONS, 1);
 	if (changed && before.leader != 0)

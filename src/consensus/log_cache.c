@@ -34,6 +34,7 @@ static struct
 static LogEntry *
 entry_at(uint64 index)
 {
+	Assert((cache.length & (cache.length - 1)) == 0);
 	return &cache.entries[index & (cache.length - 1)];
 }
 
@@ -68,6 +69,7 @@ forget(uint64 index)
 {
 	LogEntry   *entry = entry_at(index);
 
+	Assert(cache.bytes >= entry->length);
 	cache.bytes -= entry->length;
 	if (entry->data != NULL)
 		pfree(unconstify(char *, entry->data));
@@ -84,6 +86,7 @@ log_cache_append(const LogEntry *entry)
 	if (cache.last + 1 - cache.first == cache.length)
 		grow();
 
+	Assert(cache.last + 1 - cache.first < cache.length);
 	to = entry_at(entry->index);
 	*to = *entry;
 	to->data = NULL;
@@ -101,6 +104,7 @@ log_cache_append(const LogEntry *entry)
 void
 log_cache_truncate(uint64 from)
 {
+	Assert(from > 0);
 	while (cache.last >= from && cache.last >= cache.first)
 		forget(cache.last--);
 	if (cache.last >= from)
@@ -109,14 +113,18 @@ log_cache_truncate(uint64 from)
 		cache.last = from - 1;
 		cache.first = from;
 	}
+	Assert(cache.last < from && cache.first <= cache.last + 1);
 }
 
 void
 log_cache_trim(uint64 written, uint64 needed)
 {
+	Assert(written <= cache.last);
 	while (cache.bytes > (cache.first < needed ? SPARE_BYTES : NEEDED_BYTES) &&
 		   cache.first <= cache.last && cache.first <= written)
 		forget(cache.first++);
+	/* Every entry is here or in the tables. */
+	Assert(cache.first <= written + 1);
 }
 
 const LogEntry *

@@ -58,6 +58,7 @@ log_flush_init(uint64 last_index)
 static void
 request_flush(void)
 {
+	Assert(flush.n_commits > 0);
 	flush.n_requested = flush.n_commits;
 	pg_atomic_write_u64(&progress->flush_wanted, flush.commits[flush.n_commits - 1].end);
 	status_wake(WORKER_FLUSH);
@@ -88,6 +89,7 @@ request_time(void)
 static uint64
 hang_time(void)
 {
+	Assert(flush.n_commits > 0);
 	return flush.commits[0].began_ms + store_election_timeout;
 }
 
@@ -98,6 +100,11 @@ log_flush_commit(uint64 last_index, FlushMode mode)
 	bool		waits = mode == FLUSH_AND_WAIT;
 	PendingCommit *commit;
 
+	Assert(status_is_worker(WORKER_RAFT) && IsTransactionState());
+	Assert(flush.n_requested <= flush.n_commits && flush.n_commits <= MAX_COMMITS);
+	Assert(last_index >= flush.durable);
+	Assert(flush.n_commits == 0 || last_index >= flush.commits[flush.n_commits - 1].last_index);
+	Assert(synchronous_commit != SYNCHRONOUS_COMMIT_OFF);
 	if (flush.n_requested == 0)
 		INSTR_TIME_SET_CURRENT(flush.since);
 	if (flush.n_commits < MAX_COMMITS)
@@ -113,6 +120,8 @@ log_flush_commit(uint64 last_index, FlushMode mode)
 	synchronous_commit = commit_level;
 	commit->end = XactLastCommitEnd;
 	commit->last_index = last_index;
+	Assert(commit == flush.commits || commit->end >= commit[-1].end);
+	Assert(mode != FLUSH_AND_WAIT || commit->end <= GetFlushRecPtr(NULL));
 	if (waits)
 		flush.n_requested = flush.n_commits;
 	else if (mode == FLUSH_NOW || last_index > flush.durable + MAX_LATER_ENTRIES)
@@ -122,6 +131,7 @@ log_flush_commit(uint64 last_index, FlushMode mode)
 void
 log_flush_note_committed(uint64 index)
 {
+	Assert(index >= flush.committed);
 	flush.committed = index;
 }
 
@@ -159,6 +169,7 @@ log_flush_poll(uint64 *flush_ms)
 		n++;
 	if (n == 0)
 		return false;
+	Assert(flush.commits[n - 1].last_index >= flush.durable);
 	flush.durable = flush.commits[n - 1].last_index;
 	flush.n_commits -= n;
 	memmove(flush.commits, flush.commits + n, flush.n_commits * sizeof(PendingCommit));

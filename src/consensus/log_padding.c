@@ -65,6 +65,7 @@ waits_for_members(uint64 now_ms)
 {
 	const Membership *membership = configuration_current();
 
+	Assert(seen.ready_ms >= seen.first_ms);
 	if (now_ms >= seen.ready_ms + Max(seen.ready_ms - seen.first_ms, MEMBER_PATIENCE_MS))
 		return false;
 	for (uint32 i = 0; i < membership->n_members; i++)
@@ -93,6 +94,7 @@ log_padding_due(const struct raft *node, const struct raft_update *update, uint6
 		 update->commit_index < Min(seen.padded, last)))
 		return 0;
 	n = (uint32) Min(status.index - last, PADDING_BATCH);
+	Assert(n > 0 && n <= RAFT_MAX_BATCH);
 	if (batch == NULL)
 		return n;
 	for (uint32 i = 0; i < n; i++)

@@ -12,6 +12,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "ipc/node_status.h"
 #include "transport/socket_passing.h"
 #include "ipc/raft_queue.h"
 #include "consensus/configuration.h"
@@ -137,6 +138,7 @@ make_room(Peer *peer, Size size)
 {
 	Size		rest = peer->end - peer->begin;
 
+	Assert(rest <= Max(size, BUFFER_SIZE));
 	size = Max(size, BUFFER_SIZE);
 	if (size != peer->size)
 	{
@@ -159,6 +161,7 @@ take_messages(Peer *peer)
 {
 	Size		wanted = HEADER_SIZE;
 
+	Assert(peer->begin <= peer->end && peer->end <= peer->size);
 	while (peer->end - peer->begin >= HEADER_SIZE)
 	{
 		const char *bytes = peer->buffer + peer->begin;
@@ -183,6 +186,9 @@ take_messages(Peer *peer)
 		peer->begin = peer->end = 0;
 	if (peer->begin + wanted > peer->size || peer->size > Max(wanted, BUFFER_SIZE))
 		make_room(peer, wanted);
+
+	/* Without room, recv() would look like the end of the stream. */
+	Assert(peer->end < peer->size);
 	return true;
 }
 
@@ -250,6 +256,7 @@ at_exit(int code, Datum arg)
 void
 peer_receiver_init(void)
 {
+	Assert(status_is_worker(WORKER_RAFT) && receiver.context == NULL);
 	receiver.context = AllocSetContextCreate(CurrentMemoryContext, "store receiver",
 											 ALLOCSET_DEFAULT_SIZES);
 	dlist_init(&receiver.peers);

@@ -45,6 +45,7 @@ static uint64 orphan_term;
 void
 proposals_init(uint64 term)
 {
+	Assert(status_is_worker(WORKER_RAFT) && context == NULL);
 	context = AllocSetContextCreate(CurrentMemoryContext,
 									"store proposals", ALLOCSET_DEFAULT_SIZES);
 	dlist_init(&waiting);
@@ -73,6 +74,7 @@ is_abandoned(const Proposal *write)
 static void
 end_wait(Proposal *write)
 {
+	Assert(proposals.n_waiting > 0 && proposals.bytes_waiting >= write->length);
 	dlist_delete(&write->node);
 	proposals.n_waiting--;
 	proposals.bytes_waiting -= write->length;
@@ -81,6 +83,7 @@ end_wait(Proposal *write)
 static void
 forget(Proposal *write)
 {
+	Assert(proposals.bytes >= proposals.bytes_waiting + write->length);
 	proposals.bytes -= write->length;
 	pfree(write);
 }
@@ -113,6 +116,7 @@ add_waiting(const char *data, uint32 length)
 	static uint32 sweep_at = MIN_SWEEP;
 	Proposal *write;
 
+	Assert(proposals_has_space(length));
 	if (proposals.n_waiting >= sweep_at)
 	{
 		drop_abandoned();
@@ -137,6 +141,7 @@ proposals_add_write(const QueuedRecord *record, uint64 node_id)
 {
 	Proposal *write;
 
+	Assert(record->kind == QUEUED_WRITE && record->request.sequence != 0);
 	if (!proposals_has_space(record->length))
 		drop_abandoned();
 	if (!proposals_has_space(record->length))
@@ -157,6 +162,7 @@ proposals_add_forwarded(const LogEntry *entry, uint64 term)
 {
 	Proposal *write;
 
+	Assert(term != 0);
 	if (!proposals_has_space(entry->length))
 		return;
 	write = add_waiting(entry->data, entry->length);
@@ -192,6 +198,7 @@ proposals_writes(uint64 term, uint32 max_entries, Size max_bytes, LogEntry *entr
 	uint32		n = 0;
 	Size		total = 0;
 
+	Assert(max_entries > 0 && max_entries <= RAFT_MAX_BATCH);
 	dlist_foreach_modify(iter, &waiting)
 	{
 		Proposal *write = dlist_container(Proposal, node, iter.cur);
@@ -223,6 +230,7 @@ proposals_refused(uint32 n)
 {
 	dlist_iter	iter;
 
+	Assert(n <= proposals.n_waiting);
 	dlist_foreach(iter, &waiting)
 	{
 		if (n-- == 0)
@@ -235,10 +243,13 @@ proposals_refused(uint32 n)
 static void
 move_to_proposed(uint32 n, uint64 term, uint64 sent_ms)
 {
+	Assert(n <= proposals.n_waiting);
 	for (uint32 i = 0; i < n; i++)
 	{
 		Proposal *write = dlist_head_element(Proposal, node, &waiting);
 
+		/* Its session must know that it may commit, and it is not passed on twice. */
+		Assert(write->forwarded ? write->term == term && sent_ms == 0 : write->claimed);
 		end_wait(write);
 		if (write->forwarded)
 		{
@@ -296,6 +307,7 @@ proposals_repeat(uint64 term, uint64 now_ms, uint32 max_entries, Size max_bytes,
 		{
 			uint64		pause_ms = write->again_ms - write->sent_ms;
 
+			Assert(write->claimed && !write->forwarded);
 			write->sent_ms = now_ms;
 			write->again_ms = now_ms + 2 * pause_ms;
 			set_entry(&entries[n++], write);
@@ -338,4 +350,7 @@ proposals_sweep(uint64 applied_term)
 			wait_for_turn(write);
 		}
 	}
+	Assert(dlist_is_empty(&waiting) == (proposals.n_waiting == 0));
+	Assert(dlist_is_empty(&proposed) == (proposals.n_proposed == 0));
+	Assert(proposals.n_proposed > 0 || proposals.bytes == proposals.bytes_waiting);
 }

@@ -13,9 +13,11 @@
  */
 #include "consensus/ready.h"
 
+#include "access/xact.h"
 #include "access/xlog.h"
 #include "base/clock.h"
 #include "common/pg_prng.h"
+#include "ipc/copy_status.h"
 #include "protocol/command.h"
 #include "consensus/send_queue.h"
 #include "ipc/node_status.h"
@@ -114,7 +116,7 @@ ready_restore(struct raft *node, const RaftLogContents *contents, uint64 applied
 }
 
 static void
-truncate(uint64 from)
+truncate_log(uint64 from)
 {
 	log_cache_truncate(from);
 	configuration_truncate(from);
@@ -133,6 +135,9 @@ append(const struct raft_update *update, const LogEntry *entries)
 {
 	uint64		count = update->append_last - update->append_first + 1;
 
+	Assert(update->append_first <= update->append_last);
+	Assert(update->append == RAFT_APPEND_NOOP || entries != NULL);
+	Assert(update->append == RAFT_APPEND_RECEIVED || update->append_term == update->term);
 	for (uint64 i = 0; i < count; i++)
 	{
 		LogEntry	entry = {.kind = ENTRY_NOOP};
@@ -164,6 +169,12 @@ defer(const struct raft_message *message)
 void
 ready_absorb(const struct raft_update *update, const LogEntry *entries)
 {
+	Assert(update->term >= ready.term && update->commit_index >= ready.commit);
+	Assert(update->term > ready.term || ready.vote == 0 || update->vote == ready.vote);
+	Assert(update->save_vote || ready.term == 0 ||
+		   (update->term == ready.term && update->vote == ready.vote));
+	Assert(update->truncate_from == 0 ||
+		   (update->truncate_from > ready.commit && update->state != RAFT_LEADER));
 	if (update->save_vote)
 		ready.save_vote = true;
 	ready.term = update->term;
@@ -176,7 +187,7 @@ ready_absorb(const struct raft_update *update, const LogEntry *entries)
 	log_flush_note_committed(ready.commit);
 
 	if (update->truncate_from != 0)
-		truncate(update->truncate_from);
+		truncate_log(update->truncate_from);
 	if (update->append != RAFT_APPEND_NONE)
 		append(update, entries);
 
@@ -189,6 +200,7 @@ ready_absorb(const struct raft_update *update, const LogEntry *entries)
 	}
 	for (uint32 i = 0; i < update->n_reads; i++)
 		read_index_answer(update->reads[i].id, update->reads[i].index);
+	Assert(ready.commit <= log_cache_last() && ready.written <= log_cache_last());
 }
 
 /* Write what is not in the tables yet, a bounded number of entries at a time. */
@@ -204,6 +216,7 @@ write_log(void)
 
 		while (n < lengthof(entries) && ready.written + n < last)
 		{
+			Assert(log_cache_get(ready.written + n + 1) != NULL);
 			entries[n] = *log_cache_get(ready.written + n + 1);
 			n++;
 		}
@@ -220,6 +233,7 @@ write_log(void)
 static void
 let_apply_go_ahead(uint64 written_before)
 {
+	Assert(IsTransactionState() && ready.written >= written_before);
 	if (ready.state != RAFT_LEADER && proposals.n_proposed == 0)
 		return;
 	if (ready.written == written_before || ready.commit < written_before ||
@@ -273,6 +287,8 @@ write_duties(const struct raft *node)
 	uint64		written = ready.written;
 	instr_time	start;
 
+	Assert(status_is_worker(WORKER_RAFT) && copy_loan(NULL, NULL) != COPY_LOAN_GRANTED);
+	Assert(ready.truncate_from == 0 || ready.truncate_from == ready.written + 1);
 	INSTR_TIME_SET_CURRENT(start);
 	worker_begin("writing the log");
 	if (ready.truncate_from != 0)
@@ -297,6 +313,7 @@ find_durable(const struct raft *node, raft_index *index, raft_term *term)
 	if (!log_flush_poll(&ready.write_ms))
 		return false;
 	*index = log_flush_durable();
+	Assert(*index <= ready.written);
 	*term = raft_term_at(node, *index);
 	return true;
 }
@@ -304,6 +321,9 @@ find_durable(const struct raft *node, raft_index *index, raft_term *term)
 bool
 ready_flush(const struct raft *node, raft_index *index, raft_term *term)
 {
+	Assert(!IsTransactionState());
+	Assert(log_cache_last() == raft_last_index(node));
+
 	/* A flush that has ended is acknowledged before the next write takes its time. */
 	if (find_durable(node, index, term))
 		return true;
@@ -316,6 +336,8 @@ ready_flush(const struct raft *node, raft_index *index, raft_term *term)
 
 	if (ready.n_deferred > 0)
 	{
+		/* These promise the term and the vote. */
+		Assert(!ready.save_vote && ready.truncate_from == 0);
 		for (uint32 i = 0; i < ready.n_deferred; i++)
 			send_queue_add(&ready.deferred[i]);
 		ready.n_deferred = 0;

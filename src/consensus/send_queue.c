@@ -9,6 +9,7 @@
  */
 #include "consensus/send_queue.h"
 
+#include "access/xact.h"
 #include "base/clock.h"
 #include "consensus/configuration.h"
 #include "consensus/group_commit.h"
@@ -88,6 +89,7 @@ find_queue(uint64 peer)
 static void
 remove_oldest(MemberQueue *queue)
 {
+	Assert(queue->count > 0);
 	queue->head = (queue->head + 1) % QUEUE_LENGTH;
 	queue->count--;
 }
@@ -98,6 +100,7 @@ merge_appends(struct raft_message *first, const struct raft_message *second)
 {
 	uint32		n_runs = first->n_runs;
 
+	Assert(first->to == second->to && first->term == second->term);
 	if (second->prev_index != first->prev_index + first->n_entries ||
 		first->n_entries + second->n_entries > RAFT_MAX_BATCH)
 		return false;
@@ -161,6 +164,7 @@ send_queue_add(const struct raft_message *message)
 		remove_oldest(queue);
 		queue->dropped = true;
 	}
+	Assert(queue->count < QUEUE_LENGTH && queue->peer == message->to);
 	queue->messages[(queue->head + queue->count) % QUEUE_LENGTH] = *message;
 	queue->count++;
 }
@@ -175,6 +179,7 @@ collect(uint64 from, uint64 to)
 	uint32		n = 0;
 	Size		bytes = 0;
 
+	Assert(from > 0 && from <= to);
 	if (log_cache_get(from) == NULL)
 	{
 		MemoryContext oldcontext;
@@ -205,6 +210,8 @@ static void
 split(const struct raft *node, struct raft_message *message,
 	  struct raft_message *head, uint32 n)
 {
+	Assert(message->type == RAFT_MSG_APPEND);
+	Assert(n > 0 && n < message->n_entries);
 	*head = *message;
 	head->n_entries = n;
 	head->n_runs = 0;
@@ -239,6 +246,9 @@ send_chunk(const struct raft *node, MemberQueue *queue, struct raft_message *mes
 		uint32		n = collect(message->prev_index + 1,
 								message->prev_index + message->n_entries);
 
+		/* A leader never shortens its log, and messages of other terms were dropped. */
+		Assert(message->prev_index + message->n_entries <= raft_last_index(node));
+		Assert(n <= message->n_entries);
 		if (n == 0)
 		{
 			if (message->prev_index >= raft_first_index(node) - 1)
@@ -354,6 +364,7 @@ may_wait(const struct raft *node, MemberQueue *queue, uint64 now_ms)
 	const MemberNotes *notes = configuration_notes(queue->peer);
 	uint64		awaited_ms = notes ? notes->awaited_ms : 0;
 
+	Assert(queue->count > 0);
 	if (until <= now_ms || queue->count > 1 ||
 		queue->messages[queue->head].type != RAFT_MSG_APPEND ||
 		now_ms < awaited_ms + AWAITED_MS || !others_suffice(node, queue->peer))
@@ -379,6 +390,7 @@ send_queue_pump(const struct raft *node, uint64 term, bool leader)
 	uint64		now_ms = monotonic_ms();
 	bool		near = leader && group_commit_next_is_near(now_ms);
 
+	Assert(status_is_worker(WORKER_RAFT) && !IsTransactionState());
 	sender.deadline = 0;
 
 	for (int i = 0; i < RAFT_MAX_MEMBERS; i++)

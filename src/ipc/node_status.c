@@ -150,6 +150,12 @@ status_take_wake(void)
 	return my_kind != N_WORKERS && pg_atomic_exchange_u32(&shared->woken[my_kind], 0) != 0;
 }
 
+bool
+status_is_worker(WorkerKind kind)
+{
+	return my_kind == kind;
+}
+
 int
 status_worker_pid(WorkerKind kind)
 {

@@ -321,6 +321,9 @@ extern void status_wake(WorkerKind kind);
  */
 extern bool status_take_wake(void);
 
+/* Tell whether this process is that worker. */
+extern bool status_is_worker(WorkerKind kind);
+
 /* Return its process id, or 0. */
 extern int	status_worker_pid(WorkerKind kind);
 

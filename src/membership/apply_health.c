@@ -46,6 +46,7 @@ apply_health_should_hand_over(bool is_leader, uint64 now_ms, uint64 election_tim
 {
 	uint64		applied = pg_atomic_read_u64(&progress->applied_index);
 
+	Assert(status_is_worker(WORKER_RAFT));
 	if (stuck.since_ms == 0 || applied != stuck.index ||
 		applied >= pg_atomic_read_u64(&progress->commit_index))
 	{

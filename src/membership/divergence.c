@@ -9,6 +9,7 @@
  */
 #include "membership/divergence.h"
 
+#include "consensus/log_flush.h"
 #include "ipc/applied_digests.h"
 #include "consensus/configuration.h"
 #include "consensus/incarnation.h"
@@ -100,6 +101,7 @@ note_differing(uint64 member, uint64 index, bool outvoted)
 {
 	MemberNotes *notes = configuration_notes(member);
 
+	Assert(member != this_node.id && notes != NULL);
 	notes->outvoted |= outvoted;
 	if (notes->differs_at != 0)
 		return;
@@ -178,6 +180,7 @@ tell(uint64 member, uint64 index, uint64 chain)
 {
 	StringInfoData buffer;
 
+	Assert(member != this_node.id);
 	initStringInfo(&buffer);
 	message_encode_digest(&buffer, &this_node.origin, this_node.id, member, index, chain);
 	(void) transport_send(this_node.transport, member, buffer.data, buffer.len);
@@ -190,6 +193,7 @@ tell_all(const Round *round)
 	const Membership *membership = configuration_current();
 	const Heard *mine = heard_from(round, this_node.id);
 
+	Assert(round->said && mine != NULL);
 	for (uint32 i = 0; i < membership->n_members; i++)
 	{
 		if (membership->members[i].id != this_node.id)
@@ -267,6 +271,7 @@ divergence_received(const Message *message, uint64 leader)
 	const Heard *mine;
 	Round	   *round;
 
+	Assert(message->header.kind == MESSAGE_DIGEST);
 	if (from == this_node.id || membership_find(configuration_current(), from) == NULL ||
 		message->index > pg_atomic_read_u64(&progress->last_index) + MAX_AHEAD)
 		return;
@@ -286,6 +291,8 @@ divergence_received(const Message *message, uint64 leader)
 uint64
 divergence_tend(bool leader, uint64 applied_index, uint64 now_ms)
 {
+	/* The others will fence this member if its log ever ends before what it tells them. */
+	Assert(applied_index <= log_flush_durable());
 	if (configuration_current()->n_members < 2)
 		return 0;
 	if (leader)

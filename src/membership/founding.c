@@ -267,6 +267,7 @@ founding_describe_cluster(RaftState *state)
 {
 	Member		self = {.id = 1, .role = RAFT_VOTER};
 
+	Assert(IsTransactionState());
 	memset(state, 0, sizeof(*state));
 	state->cluster_id = cluster_id_draw(NULL, GetCurrentTimestamp());
 	state->node_id = self.id;
@@ -284,6 +285,7 @@ load_snapshot(RaftState *next)
 {
 	MemoryContext context = CurrentMemoryContext;
 
+	Assert(founding.snapshot[0] != '\0' && IsTransactionState());
 	PG_TRY();
 	{
 		BackupOrigin origin;
@@ -320,6 +322,9 @@ write_new_cluster(void *arg)
 {
 	RaftState  *next = (RaftState *) arg;
 
+	Assert(status_is_worker(WORKER_RAFT) && IsTransactionState());
+	Assert(next->stage == STAGE_JOINED && next->base_membership.n_members == 1);
+	Assert(next->vote == 0 && next->term == next->base_term);
 	state_copy_lock();
 	if (founding.snapshot[0] != '\0')
 		load_snapshot(next);
@@ -390,6 +395,7 @@ found_cluster(const FormerMember *former, uint64 applied)
 	bool		is_corrupt = false;
 	uint64		last;
 
+	Assert(!IsTransactionState() && !founding.asked);
 	founding.kept = (KeptHistory) {0};
 	if (founding.snapshot[0] == '\0')
 	{
@@ -464,6 +470,7 @@ founding_begin(const QueuedRecord *record)
 {
 	const RecoverRequest *request = (const RecoverRequest *) record->data;
 
+	Assert(record->kind == QUEUED_RECOVER && record->length == sizeof(RecoverRequest));
 	if (founding.asked && request_is_waiting(&founding.request))
 	{
 		request_refuse(&record->request, ERRCODE_OBJECT_IN_USE,
@@ -503,6 +510,7 @@ founding_tend(const FormerMember *former)
 {
 	uint64		applied = pg_atomic_read_u64(&progress->applied_index);
 
+	Assert(status_is_worker(WORKER_RAFT));
 	if (!founding.asked)
 		return;
 	if (!request_is_waiting(&founding.request))

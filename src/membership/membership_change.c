@@ -20,6 +20,7 @@
 
 #include "membership/membership_change.h"
 
+#include "access/xact.h"
 #include "membership/marker.h"
 #include "membership/standing.h"
 #include "ipc/request.h"
@@ -45,6 +46,10 @@ propose(Membership *next, struct raft_event *event, LogEntry *entry)
 {
 	StringInfoData buffer;
 
+	Assert(status_is_worker(WORKER_RAFT));
+	Assert(next->version >= configuration_current()->version);
+	Assert(next->next_id >= configuration_current()->next_id);
+	Assert(abs((int) next->n_members - (int) configuration_current()->n_members) <= 1);
 	initStringInfo(&buffer);
 	membership_encode(&buffer, next);
 	*entry = (LogEntry) {.kind = ENTRY_MEMBERSHIP, .data = buffer.data, .length = buffer.len};
@@ -64,6 +69,7 @@ static bool
 propose_for(const QueuedRecord *record, Membership *next, const struct raft_update *update,
 			struct raft_event *event, LogEntry *entry)
 {
+	Assert(update->state == RAFT_LEADER);
 	next->request = record->request;
 	next->request.origin = update->leader;
 	propose(next, event, entry);
@@ -256,6 +262,7 @@ begin_remove(const QueuedRecord *record, const struct raft *node,
 	Member	   *member;
 	StringInfoData missing;
 
+	Assert(update->state == RAFT_LEADER && record->length == sizeof(MemberRequest));
 	member = request->id != 0 ? membership_find(&next, request->id) :
 		membership_find_name(&next, name);
 	if (member == NULL)
@@ -299,6 +306,7 @@ begin_transfer(const QueuedRecord *record, const struct raft_update *update,
 	Membership *membership = configuration_current();
 	Member	   *member = membership_find_name(membership, name);
 
+	Assert(update->state == RAFT_LEADER && record->length == sizeof(MemberRequest));
 	event->type = RAFT_TRANSFER_REQUESTED;
 	event->u.peer.peer = 0;
 	if (name[0] == '\0')
@@ -327,6 +335,8 @@ bool
 membership_change_begin(const QueuedRecord *record, const struct raft *node,
 						const struct raft_update *update, struct raft_event *event, LogEntry *entry)
 {
+	Assert(record->kind == QUEUED_ADMIT || record->kind == QUEUED_REMOVE ||
+		   record->kind == QUEUED_TRANSFER);
 	if (record->kind == QUEUED_ADMIT)
 		return begin_admission(record, node, update, event, entry);
 	if (record->length != sizeof(MemberRequest))
@@ -491,6 +501,7 @@ membership_change_is_idle_and_empty(void)
 {
 	bool		empty;
 
+	Assert(status_is_worker(WORKER_RAFT) && !IsTransactionState());
 	if (!is_idle())
 		return false;
 	worker_begin("looking for resources");
@@ -536,6 +547,7 @@ membership_change_adopt(const QueuedRecord *record)
 	Answer		answer = {.kind = ANSWER_INDEX};
 	const char *problem;
 
+	Assert(status_is_worker(WORKER_RAFT) && record->kind == QUEUED_ADOPT);
 	memset(&state, 0, sizeof(state));
 	if (record->length < sizeof(AdoptRequest) ||
 		record->length != sizeof(AdoptRequest) + request->length)
@@ -555,6 +567,8 @@ membership_change_adopt(const QueuedRecord *record)
 	if (!may_adopt(record, former) || !request_claim(&record->request))
 		return;
 
+	Assert(former->stage == STAGE_UNJOINED ||
+		   (!request->is_pledge && configuration_current()->n_members <= 1));
 	worker_begin("entering another cluster");
 	state.home = former->home;
 	state.start = former->start;

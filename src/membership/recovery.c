@@ -186,6 +186,7 @@ keep_identity(const QueuedRecord *record)
 	if (!request_claim(&record->request))
 		return;
 
+	Assert(state->stage != STAGE_UNJOINED && state->stage != STAGE_REMOVED);
 	worker_begin("keeping the identity of the member");
 	server_identity_here(&here);
 	log_store_save_start(&here, server_identity_next_start(state->start));
@@ -408,6 +409,8 @@ serve_until_decided(void)
 													   ALLOCSET_DEFAULT_SIZES);
 	uint64		looked_ms = monotonic_ms();
 
+	Assert(status_is_worker(WORKER_RAFT) && !IsTransactionState());
+	Assert(detached.reason.message != NULL);
 	copy_cancel();
 	publish_detached();
 	read_index_wake_all();
@@ -464,6 +467,7 @@ recovery_run_detached(const Problem *reason, const char *damage)
 {
 	const FormerMember *former = &detached.former;
 
+	Assert(reason != NULL || damage != NULL);
 	look_at_former(damage);
 	if (former->damage != NULL)
 		reason = problem_make(HEALTH_LOG_DAMAGED,
@@ -518,6 +522,7 @@ damage_reason(Standing standing)
 											   is_joined ? "" : ", and it had not caught up",
 											   evidence));
 
+	Assert(standing != STANDING_UNJOINED);
 	reason.may_resume = is_joined && !is_log;
 	detach_text_set(reason.evidence, evidence);
 	return reason;
@@ -542,6 +547,8 @@ recovery_begin_start(RaftState *state)
 {
 	const Problem *problem;
 
+	Assert(status_is_worker(WORKER_RAFT) && IsTransactionState());
+
 	/* The last worker may have failed before it could store the report. */
 	if (may_take_part(state) && damage_is_reported(DAMAGE_ANY))
 	{
@@ -564,6 +571,9 @@ recovery_begin_start(RaftState *state)
 static void
 save_reason(const char *activity, const DetachReason *reason)
 {
+	Assert(status_is_worker(WORKER_RAFT) && !IsTransactionState());
+	Assert(!reason->may_resume || reason->cause == HEALTH_DETACHED_BY_OPERATOR ||
+		   reason->cause == HEALTH_CLONE || reason->cause == HEALTH_DATA_DAMAGED);
 	worker_begin(activity);
 	log_store_save_stage(STAGE_DETACHED, reason);
 	worker_commit();
@@ -577,6 +587,7 @@ recovery_stop_fenced(uint64 by)
 									  psprintf("member \"%s\" refuses it (%s)",
 											   configuration_name(by), error));
 
+	Assert(by != this_node.id && membership_find(configuration_current(), by) != NULL);
 	if (cluster_id_find(error, REPLACED_MARK, &reason.successor))
 		reason.cause = HEALTH_CLUSTER_REPLACED;
 	save_reason("noting that this member is fenced", &reason);
@@ -599,6 +610,7 @@ recovery_stop_forked(uint64 leader)
 void
 recovery_note_removal(void)
 {
+	Assert(status_is_worker(WORKER_RAFT) && !IsTransactionState());
 	worker_begin("noting that this member was removed");
 	log_store_save_stage(STAGE_REMOVED, NULL);
 	worker_commit();
@@ -651,6 +663,7 @@ recovery_has_diverged(void)
 void
 recovery_lost_data(raft_id member)
 {
+	Assert(member != 0 && member != this_node.id);
 	worker_begin("noting that a member has lost data");
 	incarnation_note_loss(member);
 	worker_commit();
@@ -716,6 +729,7 @@ may_abandon(const QueuedRecord *record, const RecoverRequest *request,
 	uint32		n_reached;
 	uint32		n_voters;
 
+	Assert(request->verb == RECOVER_WITHOUT_QUORUM);
 	if (!is_cluster(record, &request->cluster_id, state))
 		return false;
 	count_voters(&n_reached, &n_voters);
@@ -760,6 +774,7 @@ detach(const QueuedRecord *record, const RecoverRequest *request)
 	RaftState  *state = palloc(sizeof(RaftState));
 	DetachReason reason;
 
+	Assert(request->verb == RECOVER_DETACH || request->verb == RECOVER_YIELD);
 	worker_begin("reading the state of this member");
 	log_store_read_state(state);
 	worker_commit();

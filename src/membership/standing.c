@@ -9,6 +9,7 @@
  */
 #include "membership/standing.h"
 
+#include "access/xact.h"
 #include "catalog/pg_extension.h"
 #include "membership/founding.h"
 #include "membership/marker.h"
@@ -82,6 +83,7 @@ standing_tend(const struct raft_update *update, uint64 leader_commit)
 {
 	RaftState  *state;
 
+	Assert(status_is_worker(WORKER_RAFT) && !IsTransactionState());
 	tend_marker(update);
 	revision_clock_note(pg_atomic_read_u64(&progress->applied_index));
 	if (standing_published() != STANDING_CATCHING_UP || !has_caught_up(update, leader_commit))
@@ -109,6 +111,7 @@ standing_reset(const Membership *former, const RequestId *request)
 	Answer		answer = {.kind = ANSWER_INDEX};
 	ListCell   *cell;
 
+	Assert(status_is_worker(WORKER_RAFT) && !IsTransactionState());
 	copy_cancel();
 	worker_begin("discarding the data of this node");
 

@@ -11,6 +11,7 @@
 
 #include "access/xlog.h"
 #include "base/clock.h"
+#include "ipc/node_status.h"
 #include "membership/disk_health.h"
 #include "membership/divergence.h"
 #include "membership/address_discovery.h"
@@ -43,6 +44,7 @@ report_members(const struct raft *node, NodeStatus *status)
 	const Membership *membership = configuration_current();
 	TimestampTz now = GetCurrentTimestamp();
 
+	Assert(membership->n_members <= lengthof(status->members));
 	report_queues();
 	status->n_members = membership->n_members;
 	for (uint32 i = 0; i < membership->n_members; i++)
@@ -142,6 +144,7 @@ status_report(const struct raft *node, const struct raft_update *update, bool re
 	const char *leader = configuration_name(update->leader);
 	Member	   *self = membership_find(configuration_current(), this_node.id);
 
+	Assert(status_is_worker(WORKER_RAFT));
 	if (leader[0] != '\0')
 		strlcpy(status.last_leader, leader, sizeof(status.last_leader));
 

@@ -28,6 +28,7 @@
 
 #include <sched.h>
 
+#include "access/xact.h"
 #include "base/clock.h"
 #include "ipc/damage.h"
 #include "ipc/logins.h"
@@ -114,6 +115,7 @@ keep_answer(const RequestId *request, const Outcome *outcome, uint64 index)
 {
 	ProposalAnswer *answer = &worker.answers[worker.n_answers];
 
+	Assert(worker.n_answers < lengthof(worker.answers) && index > worker.applied);
 	if (request->origin != worker.node_id ||
 		!request_is_waiting(request))
 		return;
@@ -186,6 +188,7 @@ report_too_new(const LogEntry *entry)
 static void
 apply_entry(const LogEntry *entry)
 {
+	Assert(status_is_worker(WORKER_APPLY) && IsTransactionState());
 	state_machine_begin_entry(entry);
 	switch (entry->kind)
 	{
@@ -217,6 +220,7 @@ send_answer(const ProposalAnswer *pending)
 	const Outcome *outcome = &pending->outcome;
 	Answer		answer = {.kind = ANSWER_OUTCOME, .index = pending->index};
 
+	Assert(pending->index <= worker.published);
 	if (pending->membership)
 		answer.kind = ANSWER_INDEX;
 	else if (outcome->op == OUTCOME_REFUSED)
@@ -261,6 +265,9 @@ publish(const WatchSet *changes)
 	AccessScope changed_roles;
 	bool		new_term = (pg_atomic_read_u64(&progress->applied_term) != worker.applied_term);
 
+	/* No client hears of a change before its commit. */
+	Assert(!IsTransactionState());
+	Assert(worker.applied > worker.published && worker.last_event <= worker.applied);
 	deletion_publish();
 	recent_changes_publish(worker_epoch());
 	recent_events_publish(worker_epoch(), worker.published, worker.applied);
@@ -317,6 +324,7 @@ await_commit(uint64 index, uint64 truncations)
 {
 	uint64		until_ms = monotonic_ms() + AHEAD_MAX_MS;
 
+	Assert(IsTransactionState() && index > worker.applied);
 	for (;;)
 	{
 		bool		committed = pg_atomic_read_u64(&progress->commit_index) >= index;
@@ -353,6 +361,7 @@ apply_reserved_entry(void)
 	Membership	membership;
 	RequestId	request;
 
+	Assert(large_deletion_index() == worker.applied + 1);
 	worker_begin("applying committed entries");
 	MemoryContextSwitchTo(worker.batch_context);
 	if (log_store_read(worker.reader, worker.applied + 1, worker.applied + 1, 1, BATCH_BYTES,
@@ -436,6 +445,8 @@ apply_batch(void)
 		worker_check();
 		for (uint32 i = 0; i < n; i++)
 		{
+			Assert(worker.entries[i].index == worker.applied + 1 + i);
+			Assert(worker.entries[i].index <= last);
 			apply_entry(&worker.entries[i]);
 
 			if (i % YIELD_ENTRIES == YIELD_ENTRIES - 1)
@@ -519,6 +530,8 @@ start_from(const Opening *opening)
 	const AppliedPosition *position = &opening->position;
 	AppliedDigest applied = {position->index, position->chain, position->digest};
 	WatchSet	everything = watch_set_of(NULL, NULL);
+
+	Assert(worker.applied == 0 && !IsTransactionState());
 
 	/* The digests of an earlier epoch are those of other tables. */
 	applied_digests_forget();

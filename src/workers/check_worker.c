@@ -15,6 +15,7 @@
  */
 #include "workers/check_worker.h"
 
+#include "access/xact.h"
 #include "membership/standing.h"
 #include "base/clock.h"
 #include "base/compat.h"
@@ -125,6 +126,7 @@ end_pass(CheckSchedule *schedule)
 static void
 report(CheckSchedule *schedule, const Finding *finding)
 {
+	Assert(IsTransactionState());
 	ereport(WARNING,
 			(errcode(ERRCODE_DATA_CORRUPTED),
 			 errmsg("the integrity check has found damage: %s", finding->message)));
@@ -151,6 +153,7 @@ take_step(CheckSchedule *schedule)
 	Finding    *finding;
 	bool		has_stepped;
 
+	Assert(schedule->is_running);
 	worker_begin("checking the integrity of the store");
 	(void) set_config_option("lock_timeout", LOCK_TIMEOUT, PGC_USERSET, PGC_S_SESSION,
 							 GUC_ACTION_LOCAL, true, 0, false);

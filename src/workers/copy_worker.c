@@ -30,6 +30,7 @@
 #include "workers/access_worker.h"
 #include "workers/worker_start.h"
 
+#include "access/xact.h"
 #include "base/clock.h"
 #include "base/compat.h"
 #include "fmgr.h"
@@ -84,6 +85,7 @@ static struct
 static void
 enter(CopyPhase phase)
 {
+	Assert(phase >= worker.progress.phase);
 	worker.progress.phase = phase;
 	copy_set_received(&worker.progress);
 }
@@ -221,6 +223,7 @@ feed_copy(void *to, int minread, int maxread)
 {
 	int			n = 0;
 
+	Assert(minread <= maxread && (worker.length < 0 || worker.position <= worker.length));
 	while (n < minread && worker.length >= 0)
 	{
 		int			available = worker.length - worker.position;
@@ -291,6 +294,7 @@ receive_state(void)
 {
 	StateSource source = {begin_part, feed_copy, end_part, PACKS_VALUES};
 
+	Assert(IsTransactionState() && worker.progress.phase == COPY_REPLACING_STATE);
 	state_copy_install(&worker.state, &source);
 	check_rows(worker.progress.resources_done, worker.progress.resources_total, "all tables");
 	check_rows(worker.progress.events_done, worker.progress.events_total, "the history");
@@ -310,6 +314,7 @@ borrow_log(bool is_fork)
 {
 	CopyLoan loan;
 
+	Assert(IsTransactionState() && worker.progress.phase == COPY_REPLACING_LOG);
 	copy_ask_loan(worker.state.index, worker.term, is_fork);
 	status_wake(WORKER_RAFT);
 	while ((loan = copy_loan(NULL, NULL)) == COPY_LOAN_ASKED)
@@ -344,6 +349,7 @@ install(void)
 	enter(COPY_REPLACING_LOG);
 	if (!borrow_log(lineage_excludes(own)))
 		discard_copy();
+	Assert(copy_loan(NULL, NULL) == COPY_LOAN_GRANTED);
 	log_store_replace(worker.state.index, worker.term, VARDATA(worker.membership),
 					  VARSIZE(worker.membership) - VARHDRSZ);
 	epoch_begin_at_commit();

@@ -17,6 +17,7 @@
 #include "workers/worker_start.h"
 #include "workers/deletion_worker.h"
 
+#include "access/xact.h"
 #include <unistd.h>
 
 #include "access/xlog.h"
@@ -56,6 +57,9 @@ static uint64 my_index;
 static void
 conclude(const LogEntry *entry)
 {
+	Assert(IsTransactionState());
+	Assert(status_is_worker(WORKER_APPLY) ||
+		   (status_is_worker(WORKER_DELETION) && entry->index == my_index));
 	state_machine_begin(&(pg_uuid_t) {0});
 	worker_check();
 	state_machine_conclude_deletion(entry);
@@ -70,6 +74,7 @@ conclude(const LogEntry *entry)
 void
 deletion_publish(void)
 {
+	Assert(status_is_worker(WORKER_APPLY));
 	if (!deletion_status_publish(large_deletion_index()))
 		return;
 	status_wake(WORKER_LAUNCHER);
@@ -79,6 +84,7 @@ deletion_publish(void)
 void
 deletion_await_commit(void)
 {
+	Assert(status_is_worker(WORKER_APPLY) && !IsTransactionState());
 	while (deletion_status().phase == DELETION_RELEASED)
 	{
 		pgstat_report_activity(STATE_RUNNING, "waiting for the deletion worker");
@@ -207,6 +213,7 @@ give_way(void)
 	static int64 rest_us;		/* short delays add up */
 	uint64		applied = pg_atomic_read_u64(&progress->applied_index);
 
+	Assert(status_is_worker(WORKER_DELETION) && IsTransactionState());
 	preallocate_wal();
 	if (XactLastRecEnd > GetFlushRecPtr(NULL) + MAX_UNFLUSHED)
 		XLogFlush(XactLastRecEnd);
@@ -224,6 +231,7 @@ give_way(void)
 static void
 await_release(void)
 {
+	Assert(IsTransactionState() && large_deletion_index() == my_index);
 	(void) deletion_status_move(my_index, DELETION_PREPARING, DELETION_PREPARED);
 	status_wake(WORKER_RAFT);
 	status_wake(WORKER_APPLY);

@@ -22,6 +22,7 @@
  */
 #include "ipc/worker.h"
 
+#include "access/xact.h"
 #include "catalog/pg_type.h"
 #include "base/clock.h"
 #include "base/compat.h"
@@ -169,6 +170,7 @@ propose_garbage(void)
 		Int32GetDatum(BATCH_ROWS), Int64GetDatum(imports_marked_since)
 	};
 
+	Assert(IsTransactionState() && imports_marked_since >= 0);
 	if (plan == NULL)
 	{
 		plan = SPI_prepare("SELECT * FROM store_internal.find_garbage($1[$2:$3], $4, $5)",

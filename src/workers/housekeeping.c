@@ -26,6 +26,7 @@
 #include "ipc/worker.h"
 
 #include "access/htup_details.h"
+#include "access/xact.h"
 #include "catalog/pg_type.h"
 #include "membership/bloat.h"
 #include "membership/lock_conflict.h"
@@ -60,6 +61,7 @@ housekeeping_propose(Command *command, uint64 term)
 	StringInfoData encoded;
 	bool		taken;
 
+	Assert(status_is_worker(WORKER_APPLY));
 	command->version = status_version();
 	command->time = GetCurrentTimestamp();
 	initStringInfo(&encoded);
@@ -350,6 +352,7 @@ tend_history(bool active)
 void
 housekeeping_tend(bool active)
 {
+	Assert(status_is_worker(WORKER_APPLY) && !IsTransactionState());
 	garbage_tend();
 	tend_history(active);
 	purge_tend(garbage_settled_upto(PG_UINT64_MAX));

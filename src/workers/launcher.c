@@ -136,6 +136,7 @@ start_worker(WorkerEntry *entry)
 {
 	BackgroundWorker worker;
 
+	Assert(status_is_worker(WORKER_LAUNCHER) && entry->handle == NULL);
 	describe_worker(&worker, entry->type, entry->function);
 	worker.bgw_restart_time = BGW_NEVER_RESTART;
 	worker.bgw_notify_pid = MyProcPid;

@@ -12,6 +12,7 @@
 #include "ipc/worker.h"
 #include "workers/lease_expiry.h"
 
+#include "access/xact.h"
 #include "base/clock.h"
 #include "ipc/lease_clock.h"
 #include "state/keys/frozen_keys.h"
@@ -100,6 +101,7 @@ expire_leases(uint64 term, uint64 now_ms)
 
 	if (n == 0)
 		return;
+	Assert(term != 0 && n <= lengthof(ids));
 	worker_begin("revoking expired leases");
 	keys = key_store_open(SnapshotSelf, 0, 0);
 	for (int i = 0; i < n; i++)
@@ -127,6 +129,7 @@ lease_expiry_tend(void)
 	uint64		term = status_leader_term();
 	uint64		now_ms;
 
+	Assert(status_is_worker(WORKER_APPLY) && !IsTransactionState());
 	lease_clock_set_term(term);
 	if (awaited_index == 0 || awaited_index != large_deletion_index())
 		lease_clock_take_back();

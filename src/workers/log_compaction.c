@@ -9,6 +9,7 @@
  */
 #include "workers/log_compaction.h"
 
+#include "access/xact.h"
 #include "membership/disk_health.h"
 #include "membership/lock_conflict.h"
 #include "ipc/copy_status.h"
@@ -43,6 +44,7 @@ log_compaction_tend(const struct raft *node, uint64 applied_index, uint64 now_ms
 	uint64		base_index;
 	uint64		up_to;
 
+	Assert(status_is_worker(WORKER_RAFT) && !IsTransactionState());
 	if (now_ms - compacted_ms < COMPACT_MS)
 		return 0;
 	compacted_ms = now_ms;
@@ -53,8 +55,10 @@ log_compaction_tend(const struct raft *node, uint64 applied_index, uint64 now_ms
 	else if (up_to == 0)
 		return 0;
 
+	Assert(up_to <= applied_index);
 	worker_begin("emptying log segments");
 	base_index = log_store_compact(up_to, base_term);
+	Assert(base_index <= up_to);
 	if (base_index == 0 && disk_health_is_low())
 		lock_conflict_stop_users(log_store_oldest());
 	worker_commit();

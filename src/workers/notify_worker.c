@@ -39,6 +39,7 @@
  */
 #include "workers/worker_start.h"
 
+#include "access/xact.h"
 #include "catalog/pg_type.h"
 #include "commands/async.h"
 #include "base/clock.h"
@@ -170,6 +171,8 @@ prepare_plans(void)
 static void
 notify(const char *channel)
 {
+	Assert(status_is_worker(WORKER_NOTIFY) && IsTransactionState());
+	Assert(strlen(channel) < NAMEDATALEN);
 	Async_Notify(channel, worker.payload.data);
 	notify_queue_added(worker.payload.len + NAMEDATALEN);
 	worker.n_published++;
@@ -193,6 +196,7 @@ hold(const char *channel, const char *key_channel, Event *event, uint64 previous
 	MemoryContext old = MemoryContextSwitchTo(worker.held_context);
 	Notification *held = palloc(sizeof(Notification));
 
+	Assert(channel != NULL || key_channel != NULL);
 	held->channel = channel ? pstrdup(channel) : NULL;
 	held->key_channel = key_channel ? pstrdup(key_channel) : NULL;
 	held->text = (EventText) {
@@ -467,6 +471,7 @@ begin_publishing(const char *activity)
 {
 	long		delay = notify_queue_delay();
 
+	Assert(!IsTransactionState() && worker.held == NIL);
 	if (delay > 0)
 		return delay;
 	worker.n_published = worker.n_bytes = 0;
@@ -516,6 +521,7 @@ publish_batch(void)
 	checked_scan_prefer();
 	prepare_plans();
 	update_shapes();
+	Assert(worker.notified < last_event);
 	args[0] = Int64GetDatum((int64) worker.notified);
 	args[1] = Int64GetDatum((int64) last_event);
 	args[2] = Int32GetDatum(BATCH_EVENTS);

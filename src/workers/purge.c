@@ -9,6 +9,7 @@
  */
 #include "workers/purge.h"
 
+#include "access/xact.h"
 #include "catalog/heap.h"
 #include "base/clock.h"
 #include "ipc/node_status.h"
@@ -46,6 +47,7 @@ begin_next(uint64 now_ms)
 void
 purge_look(void)
 {
+	Assert(status_is_worker(WORKER_APPLY) && IsTransactionState());
 	pg_atomic_write_u64(&progress->purged, retention_purged(SnapshotSelf).floor);
 	begin_next(monotonic_ms());
 }
@@ -87,6 +89,7 @@ purge_tend(uint64 limit)
 {
 	long		pause_ms = 0;
 
+	Assert(status_is_worker(WORKER_APPLY) && !IsTransactionState());
 	if (purge_sleep_ms() != 0)
 		return;
 	worker_begin("purging compacted history");
@@ -120,6 +123,7 @@ purge_log_index(uint64 now_ms)
 {
 	uint64		last;
 
+	Assert(status_is_worker(WORKER_RAFT));
 	begin_next(now_ms);
 	last = log_store_seal(revision);
 	if (last == 0)

@@ -19,6 +19,7 @@
  */
 #include "workers/worker_start.h"
 
+#include "access/xact.h"
 #include "membership/apply_health.h"
 #include "base/clock.h"
 #include "common/pg_prng.h"
@@ -146,6 +147,8 @@ step(const LogEntry *entries)
 				 errdetail("Expected " UINT64_FORMAT ", found " UINT64_FORMAT ".",
 						   update->violation.expected, update->violation.found)));
 
+	Assert(update->commit_index <= raft_last_index(&worker.node));
+	Assert(update->append != RAFT_APPEND_RECEIVED || update->append_first >= entries[0].index);
 	status_publish_lease(raft_lease_until(&worker.node), update->commit_index);
 	if (raft_is_quiet(&worker.node) != pg_atomic_read_u32(&progress->leader_is_quiet))
 		pg_atomic_exchange_u32(&progress->leader_is_quiet, raft_is_quiet(&worker.node));
@@ -419,6 +422,7 @@ propose(uint32 n)
 {
 	if (n == 0)
 		return false;
+	Assert(worker.update.state == RAFT_LEADER && ready_term_is_durable());
 	new_event(RAFT_PROPOSED);
 	worker.event.u.proposed.count = n;
 	worker.event.u.proposed.term = worker.update.term;
@@ -661,6 +665,7 @@ compact_log(void)
 
 	if (base_index == 0)
 		return;
+	Assert(base_index <= worker.applied_index);
 	new_event(RAFT_COMPACTED);
 	worker.event.u.position.index = base_index;
 	worker.event.u.position.term = base_term;
@@ -681,6 +686,7 @@ lend_log(void)
 
 	if (copy_loan(&index, &term) != COPY_LOAN_ASKED)
 		return;
+	Assert(ready_term_is_durable() && ready_written() == raft_last_index(&worker.node));
 	is_wanted = worker.update.state != RAFT_LEADER &&
 		raft_wants_snapshot(&worker.node, index, term);
 	is_fork = is_wanted && copy_loan_is_for_fork();
@@ -707,6 +713,8 @@ sleep_until_due(void)
 				discovery_deadline(&worker.update, worker.options.election_timeout_ms));
 	uint32		n_wanted = 0;
 
+	Assert(!IsTransactionState());
+	Assert(ready_term_is_durable() && ready_written() == raft_last_index(&worker.node));
 	if (configuration_current()->n_members == 1 && raft_is_quiet(&worker.node) &&
 		now >= worker.active_ms + LONE_AFTER_MS)
 		due = now + LONE_SLEEP_MS;
@@ -833,17 +841,18 @@ open_node(void)
 {
 	Opening    *opening = palloc0(sizeof(Opening));
 	RaftLogContents *contents = &opening->log;
-	uint64		applied_index;
 	uint64		cluster;
 	const char *damage;
 
 	await_log();
 	worker.options = timing();
 	damage = worker_try("opening the log", read_tables, opening);
-	applied_index = opening->applied_index;
-	pg_atomic_write_u64(&progress->commit_index, applied_index);
+	pg_atomic_write_u64(&progress->commit_index, opening->applied_index);
 	if (damage != NULL || opening->problem != NULL)
 		recovery_run_detached(opening->problem, damage);
+	Assert(contents->state.stage != STAGE_UNJOINED && contents->state.stage != STAGE_DETACHED);
+	Assert(contents->state.base_index <= opening->applied_index);
+	Assert(opening->applied_index <= contents->last_index);
 	pg_atomic_write_u32(&progress->divergence, DIVERGENCE_NONE);
 	pg_atomic_write_u32(&progress->may_need_repair, false);
 	pg_atomic_write_u32(&progress->standing, standing_of(&contents->state));
@@ -857,15 +866,15 @@ open_node(void)
 	raft_queue_begin();
 	peer_receiver_init();
 
-	worker.applied_index = applied_index;
+	worker.applied_index = opening->applied_index;
 	worker.update.term = contents->state.term;
-	worker.update.commit_index = applied_index;
+	worker.update.commit_index = opening->applied_index;
 	worker.update.state = RAFT_FOLLOWER;
 	worker.state_changed = true;
 	ereport(LOG,
 			(errmsg("store member %s is running: term " UINT64_FORMAT ", log up to " UINT64_FORMAT ", applied up to " UINT64_FORMAT,
 					settings_node_name(), contents->state.term,
-					contents->last_index, applied_index)));
+					contents->last_index, opening->applied_index)));
 }
 
 static void

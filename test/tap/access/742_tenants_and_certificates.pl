@@ -285,7 +285,8 @@ like(psql_as(login($member, a => 'store_peer'), 'SELECT 1'), qr/^1$/x,
 succeeds([ 'certs', '-d', $certs, qw(--revoke c) ], 'certs --revoke c');
 like(psql_as(login($member, a => 'store_peer'), 'SELECT 1'), qr/revoked/x, 'no longer');
 ok(await(a => q{SELECT count(*) > 0 FROM store.problems
-	WHERE 'c' = ANY (members) AND message ~ 'server''s certificate.*revoked'}), 'nor does its server');
+	WHERE 'c' = ANY (members) AND message ~ 'server''s certificate.*revoked'}),
+	'nor does its server');
 fails([ 'certs', '-d', $certs, qw(--revoke b) ], 1, qr/no[ ]quorum.*storectl[ ]init/sx,
 	'a second member is not cut off meanwhile');
 fails([ 'certs', '-d', $certs, '--revoke', "$certs/b/server.crt" ],

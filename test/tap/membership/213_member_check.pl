@@ -62,7 +62,8 @@ like(findings($two), qr/\A(?:grants_differ.*\n?){3}\z/, 'each difference is a fi
 $cluster->sql_everywhere('DROP OWNED BY reader');
 
 sql($two, 'ALTER ROLE app PASSWORD NULL');
-like(findings($one), qr/^grants_differ\|role "app" lacks a password on member "node2"/, 'attributes');
+like(findings($one), qr/^grants_differ\|role "app" lacks a password on member "node2"/,
+	'attributes');
 sql($two, q{ALTER ROLE app PASSWORD 'secret'; CREATE ROLE guest IN ROLE app});
 like(findings($one), qr/role "guest" lacks policy write_/, 'role memberships');
 sql($two, 'DROP ROLE guest');
