@@ -4,8 +4,8 @@
  *	  How messages are put on a connection of libpq.
  *
  * store_internal.raft_stream() turns the session into a COPY stream, and a message is a piece
- * of it.  Release 0.1 refuses that on an encrypted connection.  The session is then in pipeline
- * mode, and a message is one execution of a prepared statement.
+ * of it.  If the peer refuses that call, the session is put in pipeline mode, and a message is
+ * one execution of a prepared statement.
  *
  * The connection is non-blocking, and stays the caller's.  What is sent here is on
  * its way when PQflush() says so.

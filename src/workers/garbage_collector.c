@@ -72,9 +72,9 @@ static uint64 settled_index = 0;	/* no deletion up to it is needed any more */
 static uint64 behind_since_ms = 0;	/* when work on later ones began; 0: it has not */
 
 /*
- * The applied index when this process first knew the protocol version; -1 until then.  Earlier
- * imports may look like ordinary writes, so only dependents created after this index are
- * collected for a deletion that preceded them.
+ * The applied index when this process first knew the protocol version; -1 until then.
+ * Earlier imports may look like ordinary writes, so only dependents created after this index
+ * are collected for a deletion that preceded them.
  */
 static int64 imports_marked_since = -1;
 
