@@ -68,7 +68,8 @@ can_read_records(void)
 		ConditionalLockRelationOid(table_oid("cluster_data"), AccessShareLock);
 }
 
-static void
+/* Every transaction of the session passes here, as it does the hot functions of hooks.c. */
+static pg_attribute_hot void
 finish_login(XactEvent event, void *arg)
 {
 	bool		is_managed = store_cluster_role[0] != '\0';
