@@ -47,6 +47,7 @@
 #include "jit/jit.h"
 #include "membership/reserved_connections.h"
 #include "optimizer/geqo.h"
+#include "optimizer/pathnode.h"
 #include "optimizer/paths.h"
 #include "optimizer/plancat.h"
 #include "optimizer/planner.h"
@@ -72,7 +73,7 @@ static struct
 	object_access_hook_type object_access;
 	post_parse_analyze_hook_type post_parse_analyze;
 	planner_hook_type planner;
-	get_relation_info_hook_type relation_info;
+	build_simple_rel_hook_type simple_rel;
 	set_rel_pathlist_hook_type rel_pathlist;
 	join_search_hook_type join_search;
 	row_security_policy_hook_type permissive_policies;
@@ -105,7 +106,7 @@ is_in_schema(Oid relation, Oid schema)
  */
 
 static pg_attribute_hot void
-on_post_parse_analyze(ParseState *pstate, Query *query, JumbleState *jstate)
+on_post_parse_analyze(ParseState *pstate, Query *query, JUMBLE_CONST JumbleState *jstate)
 {
 	if (next.post_parse_analyze != NULL)
 		next.post_parse_analyze(pstate, query, jstate);
@@ -141,14 +142,14 @@ on_restrictive_policies(CmdType command, Relation rel)
  */
 
 static pg_attribute_hot PlannedStmt *
-plan_and_check(Query *parse, const char *text, int options, ParamListInfo params)
+plan_and_check(Query *parse, const char *text, int options, ParamListInfo params EXPLAIN_PARAMETER)
 {
 	QueryTraits traits = {0};
 	PlannedStmt *plan;
 
 	if (parse->hasDistinctOn || query_has_subqueries(parse))
 		traits = filtered_write_inspect(parse);
-	plan = next.planner(parse, text, options, params);
+	plan = next.planner(parse, text, options, params EXPLAIN_ARGUMENT);
 	if (plan->jitFlags != PGJIT_NONE)
 		history_avoid_jit(plan);
 
@@ -160,14 +161,15 @@ plan_and_check(Query *parse, const char *text, int options, ParamListInfo params
 
 /* The planner would not inline a function for which on_needs_fmgr() is true. */
 static PlannedStmt *
-plan_with_marks_hidden(Query *parse, const char *text, int options, ParamListInfo params)
+plan_with_marks_hidden(Query *parse, const char *text, int options,
+					   ParamListInfo params EXPLAIN_PARAMETER)
 {
 	PlannedStmt *volatile plan = NULL;
 
 	is_planning = true;
 	PG_TRY();
 	{
-		plan = plan_and_check(parse, text, options, params);
+		plan = plan_and_check(parse, text, options, params EXPLAIN_ARGUMENT);
 	}
 	PG_CATCH();
 	{
@@ -180,21 +182,21 @@ plan_with_marks_hidden(Query *parse, const char *text, int options, ParamListInf
 }
 
 static pg_attribute_hot PlannedStmt *
-on_planner(Query *parse, const char *text, int options, ParamListInfo params)
+on_planner(Query *parse, const char *text, int options, ParamListInfo params EXPLAIN_PARAMETER)
 {
 	bool		is_keyed = false;
 	PlannedStmt *plan;
 
 	if (!database_has_store())
-		return next.planner(parse, text, options, params);
+		return next.planner(parse, text, options, params EXPLAIN_ARGUMENT);
 
 	/* First, so that the checks see the calls that this adds.  The view is a subquery by now. */
 	if (parse->onConflict != NULL || query_has_subqueries(parse))
 		is_keyed = view_plan_prepare(parse);
 	if (hook_flags.has_marked_calls && !is_planning)
-		plan = plan_with_marks_hidden(parse, text, options, params);
+		plan = plan_with_marks_hidden(parse, text, options, params EXPLAIN_ARGUMENT);
 	else
-		plan = plan_and_check(parse, text, options, params);
+		plan = plan_and_check(parse, text, options, params EXPLAIN_ARGUMENT);
 
 	/* Last, because the mark is an entry of invalItems, and no function. */
 	if (is_keyed)
@@ -203,13 +205,18 @@ on_planner(Query *parse, const char *text, int options, ParamListInfo params)
 }
 
 static pg_attribute_hot void
-on_relation_info(PlannerInfo *root, Oid relation, bool is_parent, RelOptInfo *rel)
+on_simple_rel(PlannerInfo *root, SIMPLE_REL_PARAMETERS)
 {
 	/* First, because another library can add hypothetical indexes. */
-	if (rel->indexlist != NIL && database_has_store() && is_in_schema(relation, release_schema()))
-		checked_scan_attach_indexes(relation, rel->indexlist);
-	if (next.relation_info != NULL)
-		next.relation_info(root, relation, is_parent, rel);
+	if (rel->indexlist != NIL && database_has_store())
+	{
+		Oid			table = root->simple_rte_array[rel->relid]->relid;
+
+		if (is_in_schema(table, release_schema()))
+			checked_scan_attach_indexes(table, rel->indexlist);
+	}
+	if (next.simple_rel != NULL)
+		next.simple_rel(root, SIMPLE_REL_ARGUMENTS);
 }
 
 static pg_attribute_hot void
@@ -438,7 +445,7 @@ hooks_install(void)
 	INSTALL(row_security_policy_hook_permissive, permissive_policies, NULL);
 	INSTALL(row_security_policy_hook_restrictive, restrictive_policies, NULL);
 	INSTALL(planner_hook, planner, standard_planner);
-	INSTALL(get_relation_info_hook, relation_info, NULL);
+	INSTALL(build_simple_rel_hook, simple_rel, NULL);
 	INSTALL(set_rel_pathlist_hook, rel_pathlist, NULL);
 	INSTALL(join_search_hook, join_search, NULL);
 	INSTALL(ExecutorStart_hook, executor_start, standard_ExecutorStart);

@@ -13,6 +13,7 @@
 #include "base/compat.h"
 #include "funcapi.h"
 #include "utils/builtins.h"
+#include "utils/tuplestore.h"
 
 void
 row_put(Row *row, Datum value, bool isnull)

@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * compat.h
- *	  PostgreSQL 15 to 18 from one source.
+ *	  PostgreSQL 15 to 19 from one source.
  *
  * The code is written for the newest version; what an older one lacks is
  * made here out of what it has.  Each shim says which version made it
@@ -14,6 +14,11 @@
 
 #include "postgres.h"
 
+/* The store uses internals that can change their rules without changing their declarations. */
+#if PG_VERSION_NUM < 150000 || PG_VERSION_NUM >= 200000
+#error "store supports PostgreSQL 15 to 19; set PG_CONFIG to the pg_config of one of these"
+#endif
+
 /* Since 16, postgres.h leaves this to those who look into a varlena. */
 #if PG_VERSION_NUM >= 160000
 #include "varatt.h"
@@ -21,12 +26,14 @@
 
 /* Before the macros that take their functions' names. */
 #include "access/genam.h"
+#include "catalog/namespace.h"
 #include "executor/executor.h"
 #include "fmgr.h"
 #include "nodes/nodeFuncs.h"
 #include "nodes/pg_list.h"
 #include "nodes/tidbitmap.h"
 #include "storage/lock.h"
+#include "storage/lwlock.h"
 #include "storage/proc.h"
 
 /*
@@ -105,10 +112,13 @@ typedef bool TU_UpdateIndexes;
 #define CONSTRAINT_NOTNULL	'n'
 #endif
 
-/* Since 18, an index scan can count what it does, for EXPLAIN. */
+/* Since 18, an index scan can count what it does, for EXPLAIN.  Since 19, it takes options. */
 #if PG_VERSION_NUM < 180000
-#define index_beginscan(heap, index, snapshot, instrument, nkeys, norderbys) \
+#define index_beginscan(heap, index, snapshot, instrument, nkeys, norderbys, options) \
 	index_beginscan(heap, index, snapshot, nkeys, norderbys)
+#elif PG_VERSION_NUM < 190000
+#define index_beginscan(heap, index, snapshot, instrument, nkeys, norderbys, options) \
+	index_beginscan(heap, index, snapshot, instrument, nkeys, norderbys)
 #endif
 
 /* Since 18, the iterator of a bitmap has another name, and fills in the caller's result. */
@@ -196,6 +206,110 @@ tbm_next_block(TBMPrivateIterator *iterator)
 #else
 #define EXECUTE_ONCE_PARAMETER	, bool execute_once
 #define EXECUTE_ONCE_ARGUMENT	, execute_once
+#endif
+
+/* Since 19, the planner is told of the EXPLAIN that it works for. */
+#if PG_VERSION_NUM >= 190000
+#define EXPLAIN_PARAMETER	, ExplainState *explain
+#define EXPLAIN_ARGUMENT	, explain
+#else
+#define EXPLAIN_PARAMETER
+#define EXPLAIN_ARGUMENT
+#endif
+
+/* Since 19, the hook after parse analysis must not change the JumbleState. */
+#if PG_VERSION_NUM >= 190000
+#define JUMBLE_CONST	const
+#else
+#define JUMBLE_CONST
+#endif
+
+/* Since 19, the hook for a table's indexes is called for all of the planner's base relations. */
+#if PG_VERSION_NUM >= 190000
+#define SIMPLE_REL_PARAMETERS	RelOptInfo *rel, RangeTblEntry *entry
+#define SIMPLE_REL_ARGUMENTS	rel, entry
+#else
+#define build_simple_rel_hook		get_relation_info_hook
+#define build_simple_rel_hook_type	get_relation_info_hook_type
+#define SIMPLE_REL_PARAMETERS	Oid relation, bool is_parent, RelOptInfo *rel
+#define SIMPLE_REL_ARGUMENTS	relation, is_parent, rel
+#endif
+
+/* Since 19, a relation can have a second set of paths, which aggregate before the joins. */
+#if PG_VERSION_NUM >= 190000
+#define forget_grouped_paths(rel)	((rel)->grouped_rel = NULL)
+#else
+#define forget_grouped_paths(rel)	((void) 0)
+#endif
+
+/* Since 19, ON CONFLICT can also select. */
+#if PG_VERSION_NUM < 190000
+#define OnConflictActionState	OnConflictSetState
+#endif
+
+/* Since 19, the measurement of a whole query is not that of a plan node, and counts no rows. */
+#if PG_VERSION_NUM >= 190000
+#define store_instr_stop(instr, n_rows)	InstrStop(instr)
+#else
+#define query_instr		totaltime
+#define InstrStart		InstrStartNode
+#define store_instr_stop(instr, n_rows)	InstrStopNode(instr, n_rows)
+#endif
+
+/* Since 19, the search for a function also tells why it has found none. */
+#if PG_VERSION_NUM >= 190000
+#define FuncnameGetCandidates(...)	FuncnameGetCandidates(__VA_ARGS__, &(int) {0})
+#endif
+
+/* Since 19, each type of process has its own log level. */
+#if PG_VERSION_NUM >= 190000
+#define MY_LOG_MIN_MESSAGES	log_min_messages[MyBackendType]
+#else
+#define MY_LOG_MIN_MESSAGES	log_min_messages
+#endif
+
+/* Since 19, a tranche is named once, in shared memory, and not by each process. */
+#if PG_VERSION_NUM >= 190000
+#define LWLockRegisterTranche(tranche, name)	((void) 0)
+#else
+#define LWLockNewTrancheId(name)	LWLockNewTrancheId()
+#endif
+
+/* Since 19, each host name of the server can have its own command for the key's passphrase. */
+#if PG_VERSION_NUM >= 190000
+#define store_run_passphrase_command(...) \
+	run_ssl_passphrase_command(ssl_passphrase_command, __VA_ARGS__)
+#else
+#define store_run_passphrase_command(...)	run_ssl_passphrase_command(__VA_ARGS__)
+#endif
+
+/*
+ * Since 19, a page is not copied before it is checksummed and written.  The writer needs this lock,
+ * which keeps others from setting hint bits.  Only an assertion would notice a share lock.
+ */
+#if PG_VERSION_NUM < 190000
+#define BUFFER_LOCK_SHARE_EXCLUSIVE	BUFFER_LOCK_SHARE
+#endif
+
+/* Since 19, a buffer's state has 64 bits, and can change while its header is locked. */
+#if PG_VERSION_NUM >= 190000
+#define buffer_state(descriptor)	pg_atomic_read_u64(&(descriptor)->state)
+#else
+#define buffer_state(descriptor)	pg_atomic_read_u32(&(descriptor)->state)
+#define UnlockBufHdrExt(descriptor, state, set, unset, more_pins) \
+	UnlockBufHdr(descriptor, (((state) & ~(unset)) | (set)) + (more_pins) * BUF_REFCOUNT_ONE)
+#endif
+
+/* Since 19, there is no list of free buffers.  Only the clock sweep finds an unused one. */
+#if PG_VERSION_NUM >= 190000
+#define StrategyFreeBuffer(descriptor)	((void) 0)
+#endif
+
+/* Since 19, pruning can pin a page of the visibility map, which the caller must release. */
+#if PG_VERSION_NUM >= 190000
+#define store_prune_for_update(table, buffer, map)	heap_page_prune_opt(table, buffer, map, false)
+#else
+#define store_prune_for_update(table, buffer, map)	heap_page_prune_opt(table, buffer)
 #endif
 
 /* What RETURNING reads.  Since 17, that includes MERGE's action; since 18, the old and new rows. */

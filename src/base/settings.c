@@ -13,11 +13,13 @@
 #include <unistd.h>
 
 #include "commands/dbcommands.h"
+#include "base/compat.h"
 #include "base/conninfo.h"
 #include "base/initial_cluster.h"
 #include "miscadmin.h"
 #include "postmaster/postmaster.h"
 #include "utils/guc.h"
+#include "utils/lsyscache.h"
 #include "utils/varlena.h"
 
 /* The inbox must hold the largest request that any member may be set to accept. */
@@ -270,13 +272,13 @@ static const struct
 void
 settings_reserve_prefix(const char *database)
 {
-	int			level = log_min_messages;
+	int			level = MY_LOG_MIN_MESSAGES;
 
 	if (strcmp(database, store_database) == 0)
 	{
-		log_min_messages = Max(level, ERROR);
+		MY_LOG_MIN_MESSAGES = Max(level, ERROR);
 		MarkGUCPrefixReserved("store");
-		log_min_messages = level;
+		MY_LOG_MIN_MESSAGES = level;
 	}
 }
 

@@ -45,6 +45,7 @@
 #include "storage/proc.h"
 #include "utils/acl.h"
 #include "utils/guc.h"
+#include "utils/lsyscache.h"
 
 /* Warn that this node leaves its cluster without a word, and goes on counting as a member. */
 static void
@@ -253,11 +254,19 @@ extension_before_utility(Node *stmt)
 	}
 }
 
+/* ALTER PUBLICATION can do that since PostgreSQL 19. */
+static bool
+publishes_all_tables(const Node *stmt)
+{
+	if (IsA(stmt, AlterPublicationStmt))
+		return ((const AlterPublicationStmt *) stmt)->for_all_tables;
+	return IsA(stmt, CreatePublicationStmt) &&
+		((const CreatePublicationStmt *) stmt)->for_all_tables;
+}
+
 void
 extension_after_utility(const Node *stmt)
 {
-	if (IsA(stmt, CreatePublicationStmt) &&
-		((const CreatePublicationStmt *) stmt)->for_all_tables &&
-		release_installed() != RELEASE_NONE)
+	if (publishes_all_tables(stmt) && release_installed() != RELEASE_NONE)
 		host_check_publications();
 }

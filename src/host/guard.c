@@ -351,6 +351,25 @@ check_column(Oid relation, int column)
 	ReleaseSysCache(row);
 }
 
+/*
+ * Refuse REPACK (CONCURRENTLY) of PostgreSQL 19, the only rewrite that does not lock its table.
+ * Afterwards, older snapshots would find the table empty, and take that for the store's state.
+ */
+static void
+check_rewrite(Oid relation)
+{
+	const char *table = store_table(relation);
+	LOCKTAG		tag;
+
+	SET_LOCKTAG_RELATION(tag, MyDatabaseId, relation);
+	if (table != NULL && !LockHeldByMe(&tag, AccessExclusiveLock, false))
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("cannot repack \"store.%s\" concurrently", table),
+				 errdetail("Transactions that are running would then see an empty table."),
+				 errhint("Omit CONCURRENTLY.")));
+}
+
 /* Compare a relation with what it was, or with the table by which a rewrite replaces it. */
 static void
 check_relation(Oid relation, bool create)
@@ -365,6 +384,8 @@ check_relation(Oid relation, bool create)
 	if (row == NULL)
 		return;
 	old = (Form_pg_class) GETSTRUCT(row);
+	if (create)
+		check_rewrite(old->oid);
 	if (new->relpersistence != old->relpersistence || new->relam != old->relam)
 		protect(&storage, old->oid);
 	if (!create && (strcmp(NameStr(new->relname), NameStr(old->relname)) != 0 ||

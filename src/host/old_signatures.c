@@ -19,6 +19,7 @@
 #include "catalog/namespace.h"
 #include "catalog/pg_type.h"
 #include "commands/extension.h"
+#include "base/compat.h"
 #include "base/release.h"
 #include "miscadmin.h"
 #include "nodes/makefuncs.h"

@@ -14,10 +14,12 @@
  */
 #include "ipc/answer_data.h"
 
+#include "base/compat.h"
 #include "storage/lwlock.h"
 #include "utils/memutils.h"
 #include "utils/resowner.h"
 
+#define AREA_NAME	"store answers"
 #define AREA_SIZE	(1024 * 1024)
 
 typedef struct AnswerDataShared
@@ -34,7 +36,7 @@ static dsa_area *area = NULL;
 static void
 init_memory(void)
 {
-	shared->tranche = LWLockNewTrancheId();
+	shared->tranche = LWLockNewTrancheId(AREA_NAME);
 	area = dsa_create_in_place((char *) shared + AREA_OFFSET, AREA_SIZE, shared->tranche, NULL);
 	dsa_set_size_limit(area, AREA_SIZE);
 	dsa_pin(area);
@@ -43,7 +45,7 @@ init_memory(void)
 }
 
 const SharedMemory answer_data_memory = {
-	.name = "store answers",
+	.name = AREA_NAME,
 	.address = (void **) &shared,
 	.size = AREA_OFFSET + AREA_SIZE,
 	.init = init_memory
@@ -56,7 +58,7 @@ answer_data_attach(void)
 
 	if (area != NULL)
 		return;
-	LWLockRegisterTranche(shared->tranche, "store answers");
+	LWLockRegisterTranche(shared->tranche, AREA_NAME);
 	oldcontext = MemoryContextSwitchTo(TopMemoryContext);
 	area = dsa_attach_in_place((char *) shared + AREA_OFFSET, NULL);
 	dsa_pin_mapping(area);

@@ -142,7 +142,7 @@ seek(Search *search, const KeyRange *range)
 	Relation	index = index_open(table_primary_key(table), AccessShareLock);
 	ScanKeyData conditions[2];
 	int			n_conditions = key_range_conditions(range, conditions);
-	IndexScanDesc scan = index_beginscan(table, index, SnapshotAny, NULL, n_conditions, 0);
+	IndexScanDesc scan = index_beginscan(table, index, SnapshotAny, NULL, n_conditions, 0, 0);
 	bool		found;
 
 	scan->xs_want_itup = true;

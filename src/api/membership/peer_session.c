@@ -78,7 +78,7 @@ end_as_inactive(void)
 pg_noreturn static void
 refuse_message(const Refusal *refusal)
 {
-	int			log_level = log_min_messages;
+	int			log_level = MY_LOG_MIN_MESSAGES;
 
 	if (refusal->reason == STAT_REFUSED_FOREIGN)
 		check_database();
@@ -90,9 +90,9 @@ refuse_message(const Refusal *refusal)
 				 errmsg("refused a message: %s", refusal->message),
 				 refusal->hint != NULL ? errhint("%s", refusal->hint) : 0,
 				 errhidestmt(true)));
-	log_min_messages = PANIC;
+	MY_LOG_MIN_MESSAGES = PANIC;
 	ereport(ERROR,
-			(log_min_messages = log_level,
+			(MY_LOG_MIN_MESSAGES = log_level,
 			 errcode(refusal->sqlstate),
 			 errmsg_internal("%s", refusal->message),
 			 refusal->hint != NULL ? errhint("%s", refusal->hint) : 0,

@@ -76,13 +76,13 @@ NodeStatus *
 bootstrap_probed_status(void)
 {
 	NodeStatus *node = status_copy();
-	int			log_level = log_min_messages;
+	int			log_level = MY_LOG_MIN_MESSAGES;
 
 	if (node->running)
 		return node;
-	log_min_messages = PANIC;
+	MY_LOG_MIN_MESSAGES = PANIC;
 	ereport(ERROR,
-			(log_min_messages = log_level,
+			(MY_LOG_MIN_MESSAGES = log_level,
 			 errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
 			 errmsg("the store is not running on this server"),
 			 errhint("See store.status and the server log.")));

@@ -155,6 +155,7 @@ join_after(PlannerInfo *root, RelOptInfo *write, Relids selectors)
 	Assert(path != NULL);
 	write->pathlist = list_make1(path);
 	set_cheapest(write);
+	forget_grouped_paths(write);
 }
 
 void

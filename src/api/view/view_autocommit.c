@@ -30,11 +30,13 @@
 #include "base/clock.h"
 #include "base/compat.h"
 #include "base/release.h"
+#include "executor/instrument.h"
 #include "miscadmin.h"
 #include "tcop/pquery.h"
 #include "utils/rel.h"
 #include "utils/snapmgr.h"
 #include "utils/timeout.h"
+#include "utils/tuplestore.h"
 
 /* Nothing here needs Kerberos' headers. */
 #undef ENABLE_GSS
@@ -373,7 +375,7 @@ view_autocommit_run(QueryDesc *query, ExecutorRun_hook_type run, bool may_commit
 {
 	MemoryContext caller = MemoryContextSwitchTo(query->estate->es_query_cxt);
 	KeptRows   *kept = palloc0(sizeof(KeptRows));
-	Instrumentation *total = query->totaltime;
+	Instrumentation *total = query->query_instr;
 
 	kept->pub = (DestReceiver) {
 		keep_row, start_keeping, stop_keeping, stop_keeping, DestTuplestore
@@ -381,9 +383,9 @@ view_autocommit_run(QueryDesc *query, ExecutorRun_hook_type run, bool may_commit
 	kept->client = query->dest;
 	kept->tuples = tuplestore_begin_heap(false, false, work_mem);
 	query->dest = &kept->pub;
-	query->totaltime = NULL;
+	query->query_instr = NULL;
 	if (total != NULL)
-		InstrStartNode(total);
+		InstrStart(total);
 
 	if (lacks_barrier && !may_commit)
 		(void) api_barrier();
@@ -392,8 +394,8 @@ view_autocommit_run(QueryDesc *query, ExecutorRun_hook_type run, bool may_commit
 							run, may_commit);
 
 	if (total != NULL)
-		InstrStopNode(total, query->estate->es_processed);
-	query->totaltime = total;
+		store_instr_stop(total, query->estate->es_processed);
+	query->query_instr = total;
 	query->dest = kept->client;
 	tuplestore_end(kept->tuples);
 	MemoryContextSwitchTo(caller);

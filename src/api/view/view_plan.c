@@ -15,6 +15,7 @@
  */
 #include "api/view/view_plan.h"
 
+#include "access/htup_details.h"
 #include "api/view/view_key.h"
 #include "api/view/view_row.h"
 #include "catalog/namespace.h"

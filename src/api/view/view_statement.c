@@ -95,14 +95,24 @@ view_statement_of(const TriggerData *trigger)
 OnConflictAction
 view_conflict_action(const ModifyTableState *insert)
 {
-	return insert != NULL ? ((ModifyTable *) insert->ps.plan)->onConflictAction : ONCONFLICT_NONE;
+	OnConflictAction action =
+		insert != NULL ? ((ModifyTable *) insert->ps.plan)->onConflictAction : ONCONFLICT_NONE;
+
+	/* PostgreSQL 19 has a fourth. */
+	if (action != ONCONFLICT_NONE && action != ONCONFLICT_NOTHING && action != ONCONFLICT_UPDATE)
+		ereport(ERROR,
+				(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
+				 errmsg("ON CONFLICT DO SELECT is not supported on store.%s", VIEW_NAME),
+				 errhint("Use DO UPDATE SET object = %s.object, which returns the row unchanged.",
+						 VIEW_NAME)));
+	return action;
 }
 
 /* The executor has prepared these expressions as for a table. */
 bool
 view_conflict_update(ModifyTableState *insert, Row *existing, Row *excluded, Row *updated)
 {
-	OnConflictSetState *clause = insert->resultRelInfo->ri_onConflict;
+	OnConflictActionState *clause = insert->resultRelInfo->ri_onConflict;
 	ExprContext *context = insert->ps.ps_ExprContext;
 	bool		holds;
 

@@ -17,6 +17,7 @@
 /* Return the plan node that has fired the view's trigger, or NULL for COPY. */
 extern ModifyTableState *view_statement_of(const TriggerData *trigger);
 
+/* Return the action of ON CONFLICT.  This refuses one that the trigger cannot carry out. */
 extern OnConflictAction view_conflict_action(const ModifyTableState *insert);
 
 /* Evaluate ON CONFLICT DO UPDATE.  Returns false if its condition does not hold. */

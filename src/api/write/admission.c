@@ -8,6 +8,7 @@
  *-------------------------------------------------------------------------
  */
 #include "api/write/admission.h"
+#include "access/htup_details.h"
 #include "api/api.h"
 #include "api/definition.h"
 #include "api/lookup.h"

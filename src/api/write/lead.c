@@ -25,6 +25,7 @@
 #include "ipc/node_status.h"
 #include "ipc/watchers.h"
 #include "utils/builtins.h"
+#include "utils/tuplestore.h"
 
 STORE_FUNCTION(store_lead);
 

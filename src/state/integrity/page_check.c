@@ -112,7 +112,7 @@ check_again(const PageFile *file, BlockNumber block, char *page, BufferAccessStr
 	bool		is_sound = true;
 
 	LockBuffer(buffer, BUFFER_LOCK_EXCLUSIVE);
-	if ((pg_atomic_read_u32(&GetBufferDescriptor(buffer - 1)->state) & BM_DIRTY) == 0)
+	if ((buffer_state(GetBufferDescriptor(buffer - 1)) & BM_DIRTY) == 0)
 	{
 		read_pages(file, block, 1, page);
 		is_sound = is_valid(page, block) ||

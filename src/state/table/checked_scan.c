@@ -222,7 +222,7 @@ checked_scan_begin(Relation table, Relation index, Snapshot snapshot, int n_keys
 	IndexScanDesc scan;
 
 	attach(index);
-	scan = index_beginscan(table, index, snapshot, NULL, n_keys, 0);
+	scan = index_beginscan(table, index, snapshot, NULL, n_keys, 0, 0);
 	scan->xs_want_itup = true;
 	return scan;
 }

@@ -11,6 +11,7 @@
 
 #include "access/heapam.h"
 #include "access/tableam.h"
+#include "base/compat.h"
 #include "storage/bufmgr.h"
 #include "state/table/checked_scan.h"
 #include "storage/smgr.h"
@@ -68,8 +69,13 @@ row_fetch(Relation table, ItemPointerData root, Snapshot snapshot, bool for_upda
 	found = search_page(table, buffer, root, snapshot, tuple, &is_full);
 	if (for_update && is_full)
 	{
+		Buffer		map = InvalidBuffer;
+
+		store_prune_for_update(table, buffer, &map);
+		if (BufferIsValid(map))
+			ReleaseBuffer(map);
+
 		/* Pruning can move the row within the page. */
-		heap_page_prune_opt(table, buffer);
 		found = search_page(table, buffer, root, snapshot, tuple, &is_full);
 	}
 	if (found)

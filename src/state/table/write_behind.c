@@ -13,6 +13,7 @@
 #include "access/htup_details.h"
 #include "access/tableam.h"
 #include "access/xlog.h"
+#include "base/compat.h"
 #include "storage/buf_internals.h"
 #include "storage/bufmgr.h"
 #include "storage/smgr.h"
@@ -95,7 +96,7 @@ write_page(Relation table, BlockNumber block, bool is_overdue)
 	Buffer		buffer = ReadBuffer(table, block);
 	bool		is_ready;
 
-	LockBuffer(buffer, BUFFER_LOCK_SHARE);
+	LockBuffer(buffer, BUFFER_LOCK_SHARE_EXCLUSIVE);
 	is_ready = set_hint_bits(table, buffer) || is_overdue;
 	if (is_ready && XLogNeedsFlush(BufferGetLSNAtomic(buffer)))
 	{
@@ -113,6 +114,7 @@ write_page(Relation table, BlockNumber block, bool is_overdue)
 /*
  * Make a page's buffer the next one to be reused, unless it is used again first.  A ring
  * (BufferAccessStrategy) would not do that for a page that another process has read.
+ * PostgreSQL 19 takes the buffer only when its clock sweep next comes by.
  */
 static void
 give_up_buffer(Relation table, BlockNumber block)
@@ -120,7 +122,7 @@ give_up_buffer(Relation table, BlockNumber block)
 	Buffer		buffer = ReadBuffer(table, block);
 	BufferDesc *descriptor = GetBufferDescriptor(buffer - 1);
 
-	UnlockBufHdr(descriptor, LockBufHdr(descriptor) & ~BUF_USAGECOUNT_MASK);
+	UnlockBufHdrExt(descriptor, LockBufHdr(descriptor), 0, BUF_USAGECOUNT_MASK, 0);
 	ReleaseBuffer(buffer);
 	StrategyFreeBuffer(descriptor);
 }

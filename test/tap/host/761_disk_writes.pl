@@ -22,6 +22,9 @@ CONF
 my $REDO = 'SELECT redo_lsn FROM pg_control_checkpoint()';
 my $XMIN_COMMITTED = 0x0100;
 
+# PostgreSQL 19 has no free list, so a page stays in its buffer until the clock sweep comes by.
+my $IS_KEPT = $node->pg_version >= 19 ? 'usagecount > 0' : 'true';
+
 sql($node, $_) for 'CREATE EXTENSION store', 'CREATE EXTENSION pg_buffercache',
   'SELECT store.barrier()', 'CHECKPOINT';
 my $redo = sql($node, $REDO);
@@ -45,9 +48,9 @@ for my $table (qw(raft_log_0 events_0))
 	ok($first_row != 0, 'its pages are in the file without a checkpoint');
 	ok(unpack('S', substr $page, $first_row + 20, 2) & $XMIN_COMMITTED, 'with their hint bits');
 	cmp_ok(
-		sql($node, "SELECT count(*) FROM pg_buffercache WHERE relforknumber = 0"
+		sql($node, "SELECT count(*) FROM pg_buffercache WHERE relforknumber = 0 AND $IS_KEPT"
 			  . " AND relfilenode = pg_relation_filenode('store.$table')"),
-		'<', 600, 'and most have left the buffer pool');
+		'<', 600, 'and most have given up their buffers');
 }
 is(sql($node, 'SELECT count(*) FROM store.events'), 2000, 'the pages can be read again');
 
