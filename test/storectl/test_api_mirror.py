@@ -17,6 +17,7 @@ from unittest.mock import Mock, PropertyMock, patch
 from fake_apiserver import GROUP, KINDS, FakeApiServer
 
 from storectl import cli
+from storectl.arguments import typed
 from storectl.database import Session
 from storectl.errors import CommandError
 from storectl.etcd.messages import put
@@ -24,6 +25,7 @@ from storectl.kube.discovery import Resource
 from storectl.kube.redaction import is_redacted
 from storectl.mirror import api, api_follower, api_kinds, api_reader
 from storectl.mirror.api_target import ApiTarget, Gap
+from storectl.mirror.options import ApiOptions
 from storectl.mirror.target import Target
 from storectl.recording import recorder
 
@@ -76,7 +78,8 @@ class MirrorCase(unittest.TestCase):
         words = ["mirror", f"--kubeconfig={self.kubeconfig}", f"--origin={self.origin}", *flags]
         options = Namespace(json=False, dsn="", certs=None)
         cli.build_parser("mirror").parse_args(words, options)
-        self.follower = api_follower.ApiFollower(options, api.prefix_of(options.origin))
+        prefix = api.prefix_of(options.origin)
+        self.follower = api_follower.ApiFollower(typed(ApiOptions, options), prefix)
 
         def run(follower):
             try:

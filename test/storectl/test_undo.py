@@ -132,7 +132,7 @@ class Redirection(unittest.TestCase):
 
     def setUp(self):
         self.enterContext(patch("storectl.undo.cluster.Client")).return_value.call.return_value = {}
-        self.cluster, self.options = Cluster(Mock()), Mock(output=None, dry_run=False, wait=0)
+        self.cluster, self.options = Cluster("", None), Mock(output=None, dry_run=False, wait=0)
         self.cluster.get = Mock(side_effect=[{"metadata": {"uid": uid}} for uid in "ab"])
         row = dict.fromkeys(("api_group", "kind_version", "kind", "namespace", "name", "uid"), "a")
         self.assertTrue(self.cluster.has_origin(Mock(rows=lambda *_: [row]), "/r", "shop"))

@@ -3,13 +3,25 @@
 import os
 from argparse import SUPPRESS, ArgumentParser, ArgumentTypeError, Namespace
 from collections.abc import Callable
+from dataclasses import fields
 from pathlib import Path
+from typing import TYPE_CHECKING, TypeVar
 
 from storectl.backup.snapshot_file import MAX_PREFIX_BYTES
 from storectl.errors import Exit
 from storectl.output import warn
 
+if TYPE_CHECKING:
+    from _typeshed import DataclassInstance
+
+Options = TypeVar("Options", bound="DataclassInstance")
+
 DRY_RUN = {"none": "", "client": " (dry run)", "server": " (server dry run)"}
+
+
+def typed(kind: type[Options], options: Namespace) -> Options:
+    """Return a dataclass whose fields have the values of the options of the same names."""
+    return kind(**{field.name: getattr(options, field.name) for field in fields(kind)})
 
 
 def add_common(parser: ArgumentParser, *, connects: bool = True) -> None:

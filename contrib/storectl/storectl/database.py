@@ -3,7 +3,6 @@
 import logging
 import os
 import re
-from argparse import Namespace
 from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import contextmanager, suppress
@@ -17,6 +16,7 @@ from psycopg.conninfo import conninfo_to_dict
 from storectl.adaptation import ADAPTERS
 from storectl.bundle import Bundle
 from storectl.errors import CommandError, Exit
+from storectl.options import Connecting
 from storectl.output import progress, warn
 
 log = logging.getLogger(__name__)
@@ -61,7 +61,7 @@ class Login:
     bundle: Bundle | None = None
 
     @classmethod
-    def of(cls, options: Namespace) -> "Login":
+    def of(cls, options: Connecting) -> "Login":
         given = conninfo_to_dict(options.dsn)
         if options.certs:
             return cls.certified(Bundle.load(options.certs), **given)
@@ -400,7 +400,7 @@ def named_servers(given: dict[str, str]) -> Iterator[Session]:
                 yield session
 
 
-def connections(options: Namespace, *, expects_new: bool = False) -> Iterator[Session]:
+def connections(options: Connecting, *, expects_new: bool = False) -> Iterator[Session]:
     """Connect to one member after another, the best first.  Fails if there is none."""
     login = Login.of(options)
     if login.bundle and not login.is_direct:
@@ -408,6 +408,6 @@ def connections(options: Namespace, *, expects_new: bool = False) -> Iterator[Se
     return named_servers(login.parameters)
 
 
-def connect(options: Namespace) -> Session:
+def connect(options: Connecting) -> Session:
     """Connect to one member.  Commands that concern all members take a survey instead."""
     return next(connections(options))

@@ -12,7 +12,6 @@ the member check itself, and only then writes:
 The check comes after the reading, because damage lasts until the tables are replaced.
 """
 
-from argparse import Namespace
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import TypeVar
@@ -21,6 +20,7 @@ import psycopg
 
 from storectl.database import Session, connections, describe, is_unavailable
 from storectl.errors import Exit, MemberError
+from storectl.options import Connecting
 from storectl.output import warn
 
 Result = TypeVar("Result")
@@ -93,7 +93,7 @@ def concerns_member(error: Exception) -> bool:
     return isinstance(error, MemberError)
 
 
-def on_any_member(options: Namespace, work: Callable[[Session], Result]) -> Result:
+def on_any_member(options: Connecting, work: Callable[[Session], Result]) -> Result:
     """Repeat some work on the other members if one fails.  It must not write to the store."""
     sessions = connections(options)
     session = first = next(sessions)

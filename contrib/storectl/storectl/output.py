@@ -9,10 +9,10 @@ import json
 import re
 import sys
 import time
-from argparse import Namespace
 from collections.abc import Callable, Iterable, Iterator, Sequence
 
 from storectl.errors import CommandError, Exit
+from storectl.options import Confirming, Reporting
 
 # Control characters other than the line feed, and those that break or reorder a line.
 CONTROL = re.compile(r"[\0-\t\v-\x1f\x7f-\x9f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]")
@@ -71,7 +71,7 @@ def print_json(value: object) -> None:
     print_document(json.dumps(value, indent=4, ensure_ascii=False, default=str) + "\n")
 
 
-def report(options: Namespace, value: object, text: str) -> None:
+def report(options: Reporting, value: object, text: str) -> None:
     """Print the result of a command: value with --json, otherwise text."""
     if options.json:
         print_json(value)
@@ -104,7 +104,7 @@ class Table:
         )
 
 
-def confirm(options: Namespace, consequence: str) -> None:
+def confirm(options: Confirming, consequence: str) -> None:
     """Return only if the user accepts a destructive step, at the terminal or with --yes."""
     if options.yes:
         return

@@ -4,7 +4,7 @@ A revision is a Raft log index, which jumps only when a cluster is founded.  Tha
 and rebuilds the other members.
 """
 
-from argparse import Namespace
+from pathlib import Path
 
 from storectl.cluster import operations, recording
 from storectl.cluster.operations import ADVANCE_REVISIONS
@@ -23,7 +23,7 @@ def check(session: Session, hint: str = SUPERUSER_HINT) -> None:
         raise CommandError("advancing the store's revisions requires a superuser", hint)
 
 
-def advance(session: Session, revision: int, options: Namespace) -> None:
+def advance(session: Session, revision: int, certs: Path | None) -> None:
     with Refounding(session, ADVANCE_REVISIONS, arguments=[str(revision)]) as job:
         if job.is_finished or not job.is_founded:
             query = "SELECT store_internal.advance_revisions(%s)"
@@ -31,7 +31,7 @@ def advance(session: Session, revision: int, options: Namespace) -> None:
             if not job.founder.value(HAS_HISTORY):
                 warn("the store's history was discarded; the server log has the reason")
         job.rebuild()
-        recording.record(job.founder, options.certs)
+        recording.record(job.founder, certs)
         job.finish()
 
 

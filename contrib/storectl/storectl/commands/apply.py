@@ -17,7 +17,7 @@ from argparse import ArgumentParser, Namespace
 from storectl import arguments
 from storectl.database import connect
 from storectl.errors import Exit
-from storectl.manifest.applier import Applier, AtomicApplier, add_options
+from storectl.manifest.applier import Applier, ApplyOptions, AtomicApplier, add_options
 from storectl.manifest.objects import without_metadata
 from storectl.manifest.printer import print_objects
 from storectl.output import print_line
@@ -35,7 +35,8 @@ def configure(parser: ArgumentParser) -> None:
 def run(options: Namespace) -> Exit:
     output = "json" if options.json else options.output
     mode = AtomicApplier if options.atomic else Applier
-    applier = mode(connect(options), options, writes=options.dry_run == "none")
+    wanted = arguments.typed(ApplyOptions, options)
+    applier = mode(connect(options), wanted, writes=options.dry_run == "none")
     results = []
     for outcome in applier.outcomes():
         if output in ("yaml", "json"):

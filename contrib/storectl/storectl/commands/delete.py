@@ -15,7 +15,7 @@ from storectl.commands.get import Query, parse_targets
 from storectl.database import Row, connect
 from storectl.errors import CommandError, Exit
 from storectl.manifest.kinds import Catalog, Kind
-from storectl.manifest.loader import Loader, add_files
+from storectl.manifest.loader import Files, Loader, add_files
 from storectl.manifest.objects import Object, needs_name
 from storectl.output import print_json, print_line, progress
 from storectl.visibility import Scope, Visibility
@@ -66,7 +66,7 @@ class Deleter:
         self.catalog = catalog
         self.session = catalog.session
         self.options = options
-        self.loader = Loader(catalog, options, level="ignore")
+        self.loader = Loader(catalog, arguments.typed(Files, options), level="ignore")
         self.results: list[Row] = []
 
     def delete(self, kind: Kind, version: str, metadata: Object, expected: str | None) -> bool:

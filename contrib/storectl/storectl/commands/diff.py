@@ -12,7 +12,7 @@ from argparse import ArgumentParser, Namespace
 from storectl import arguments
 from storectl.database import Row, connect
 from storectl.errors import Exit
-from storectl.manifest.applier import Applier, Outcome, add_options
+from storectl.manifest.applier import Applier, ApplyOptions, Outcome, add_options
 from storectl.output import print_json, print_line
 from storectl.secrecy import conceal_text
 
@@ -21,6 +21,7 @@ DIFFERS, TROUBLE = Exit.FAILED, Exit.USAGE
 
 def configure(parser: ArgumentParser) -> None:
     add_options(parser)
+    parser.set_defaults(reason="")  # nothing is written
     parser.set_defaults(failure=TROUBLE)
     arguments.define(parser, run)
 
@@ -58,7 +59,7 @@ def show(row: Row) -> None:
 
 
 def run(options: Namespace) -> Exit:
-    applier = Applier(connect(options), options, writes=False)
+    applier = Applier(connect(options), arguments.typed(ApplyOptions, options), writes=False)
     rows = [describe(outcome) for outcome in applier.outcomes() if outcome.verb != "unchanged"]
     if options.json:
         print_json(rows)

@@ -197,7 +197,7 @@ def has_gap(
 
 def show_fields(session: Session, options: Namespace) -> bool:
     """Return whether changes are missing."""
-    target = resolve_target(session, options)
+    target = resolve_target(session, options.target, options.namespace)
     visibility = Visibility(session, target.scope(options.origin))
     period = [resolve_time(session, text) for text in (options.since, options.until)]
     # A retention rule for an origin counts only in a query that names it.
@@ -228,7 +228,7 @@ def show_fields(session: Session, options: Namespace) -> bool:
 def select(session: Session, options: Namespace) -> tuple[str, list[Selection]]:
     """Return a title, and the objects that the options ask for."""
     if options.target:
-        one = resolve_target(session, options)
+        one = resolve_target(session, options.target, options.namespace)
         return str(one), [Selection(one.namespace, one.kind.group, one.stored_kinds, one.name)]
     catalog = HistoryCatalog(session)
     namespace = None if options.all_namespaces else options.namespace

@@ -239,7 +239,14 @@ def find_obstacles(
         errors += startup.obstacles(server, values, set(files))
     raised = neighbors.raised_settings(server, configuration.changed_settings(server, files))
     if is_first or (raised and checksums.obstacle(server)):
-        errors += neighbors.obstacles(server, bundle.database, raised, is_first, options)
+        errors += neighbors.obstacles(
+            server,
+            bundle.database,
+            raised,
+            dict(options.set),
+            is_first=is_first,
+            replaces_certificate=options.replace_certificate,
+        )
     return errors
 
 
@@ -461,7 +468,8 @@ def plan(
     contents[DESCRIPTION] = replace(bundle, cluster_id=installed_id).encode()
     files = {bundle.directory / name: content for name, content in contents.items()}
     first = first_settings(server, options)
-    return bundle, files | configuration.plan(server, bundle, options, first)
+    files |= configuration.plan(server, bundle, options.listen, dict(options.set), first)
+    return bundle, files
 
 
 def dry_run(source: Bundle, contents: dict[str, bytes], options: Namespace) -> Exit:

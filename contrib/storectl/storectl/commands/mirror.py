@@ -19,14 +19,21 @@ import os
 from argparse import ArgumentParser, Namespace
 from contextlib import closing, suppress
 from pathlib import Path
+from typing import NoReturn
 
 from storectl import arguments
 from storectl.database import connect
 from storectl.errors import CommandError, Exit
 from storectl.keys import MIRROR_RECORDS
 from storectl.mirror import api
+from storectl.mirror.options import ApiOptions, EtcdOptions
 from storectl.output import Table, confirm, report
 
+API_OPTIONS = ("context", "helm_values", "kinds", "namespaces", "secret_values", "skip_kinds")
+ETCD_OPTIONS = (
+    *("advance_revisions", "cutover"),
+    *("from_ca", "from_cert", "from_key", "from_password_file", "from_user"),
+)
 STATUS = """
     SELECT prefix, source, state, source_revision,
         round(extract(epoch FROM lag), 2)::float8 AS lag_seconds, gaps
@@ -108,12 +115,20 @@ def status(options: Namespace) -> Exit:
     return Exit.OK if is_healthy else Exit.DEGRADED
 
 
+def follow_api_server(options: Namespace) -> NoReturn:
+    given = [name for name in ETCD_OPTIONS if getattr(options, name)]
+    if given or options.prefix != b"/registry/":
+        flag = (given or ["prefix"])[0].replace("_", "-")
+        raise CommandError(f"--{flag} does not apply to --kubeconfig", code=Exit.USAGE)
+    api.run(arguments.typed(ApiOptions, options), api.prefix_of(options.origin))
+
+
 def run(options: Namespace) -> Exit:
     actions = options.source, options.kubeconfig, options.status, options.remove, options.reopen
     if sum(map(bool, actions)) != 1:
         message = "give one of a source URL, --kubeconfig, --status, --remove and --reopen"
         raise CommandError(message, code=Exit.USAGE)
-    given = [f"--{name.replace('_', '-')}" for name in api.OPTIONS if getattr(options, name)]
+    given = [f"--{name.replace('_', '-')}" for name in API_OPTIONS if getattr(options, name)]
     if given and not options.kubeconfig:
         raise CommandError(f"{given[0]} requires --kubeconfig", code=Exit.USAGE)
     if (options.history or options.without_users) and not options.cutover:
@@ -125,7 +140,7 @@ def run(options: Namespace) -> Exit:
     if options.status:
         return status(options)
     if options.kubeconfig:
-        return api.run(options)
+        follow_api_server(options)
 
     # Other commands import this module too, and should neither need gRPC nor wait for it.
     from storectl.etcd.client import shown
@@ -168,12 +183,12 @@ def copy(options: Namespace, name: str) -> None:
     from storectl.mirror.cutover import Cutover
     from storectl.mirror.follower import Finished, Follower
 
-    follower = Follower(options, read_login(options))
+    follower = Follower(arguments.typed(EtcdOptions, options), read_login(options))
     files = options.from_ca, options.from_cert, options.from_key
     check_transport(follower.urls, *files, has_password=bool(follower.login))
     session = connect(options)
     with closing(session.connection):
-        revisions.resume(session, options)
+        revisions.resume(session, follower.options)
     try:
         if options.cutover:
             with follower.connected():

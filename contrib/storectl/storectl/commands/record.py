@@ -25,6 +25,7 @@ from storectl.errors import CommandError, Exit
 from storectl.kube import credentials, kubeconfig
 from storectl.kube.client import Client
 from storectl.mirror import api
+from storectl.options import CommonOptions
 from storectl.output import Table, confirm, report, warn
 from storectl.recording import local_store, settings
 from storectl.recording.settings import RULE, Recording
@@ -189,7 +190,7 @@ def record(options: Namespace) -> Exit:
         warn("the values that were recorded before stay in the history until it expires")
     if options.foreground:
         recording.save()
-        recorder.follow(recording, options)
+        recorder.follow(recording, arguments.typed(CommonOptions, options), relist=options.relist)
     unseen = start(recording, saved, options, client)
     summary = {
         name: getattr(recording, name) for name in ("origin", "context", "secrets", "namespaces")

@@ -228,9 +228,9 @@ def find_past(
     session: Session, cluster: Cluster | None, options: Namespace
 ) -> tuple[Session, Target, str, int, Object]:
     with integrity.checked(session, integrity.PAST_STATES):
-        target = resolve_target(session, options)
-        origins = shared.live_origins(session, target, options)
-        origin = shared.choose_origin(session, cluster, target, origins, options)
+        target = resolve_target(session, options.target, options.namespace)
+        origins = shared.live_origins(session, target, options.origin)
+        origin = shared.choose_origin(session, cluster, target, origins, options.other_cluster)
         if origin is None:
             raise not_live(session, target, options)
         if options.to.isascii() and options.to.isdigit():
@@ -242,8 +242,8 @@ def find_past(
 
 def run(options: Namespace) -> Exit:
     settings.choose(options)
-    cluster = shared.open_cluster(options)
-    shared.choose_namespace(options, cluster)
+    cluster = shared.open_cluster(arguments.typed(shared.ClusterOptions, options))
+    options.namespace = shared.choose_namespace(options.namespace, cluster)
     session, target, origin, revision, past = integrity.on_any_member(
         options, partial(find_past, cluster=cluster, options=options)
     )

@@ -40,6 +40,7 @@ from storectl import arguments, cluster_id, integrity
 from storectl.access import replicated, revocation
 from storectl.backup import backup_files, formats
 from storectl.backup.snapshot_file import NotASnapshotError, SnapshotFile
+from storectl.backup.tenant.options import RestoreOptions
 from storectl.bundle import Bundle
 from storectl.cluster import recording
 from storectl.cluster.refounding import Refounding
@@ -298,7 +299,7 @@ def restore(options: Namespace) -> Exit:
     if options.prefix:
         from storectl.backup.tenant import restoring  # protobuf is slow to import
 
-        return restoring.run(options)
+        return restoring.run(arguments.typed(RestoreOptions, options))
     return restore_all(options)
 
 

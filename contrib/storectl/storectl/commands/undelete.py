@@ -76,10 +76,10 @@ def configure(parser: ArgumentParser) -> None:
 def find_origin(
     session: Session, cluster: Cluster | None, target: Target, options: Namespace
 ) -> str:
-    origins = selection.origins_of(session, target, options)
+    origins = selection.origins_of(session, target, options.at, options.origin)
     if cluster:
-        origins = sorted({*origins, *shared.live_origins(session, target, options)})
-    origin = shared.choose_origin(session, cluster, target, origins, options)
+        origins = sorted({*origins, *shared.live_origins(session, target, options.origin)})
+    origin = shared.choose_origin(session, cluster, target, origins, options.other_cluster)
     if origin is None:
         raise selection.no_deletion(session, target, options.origin)
     if cluster and not options.other_cluster:
@@ -116,7 +116,7 @@ def make_plan(
         if origin == "sql":
             raw.warn_of_missing_owners(session, plan)
         else:
-            hazards.mark(session, origin, plan, options)
+            hazards.mark(session, origin, plan, arguments.typed(hazards.Assurances, options))
             raw.warn_of_hidden_owners(plan)
     return found, plan, is_partial
 
@@ -215,9 +215,11 @@ def write(
 
 def prepare(session: Session, cluster: Cluster | None, options: Namespace) -> Prepared:
     with integrity.checked(session, integrity.PAST_STATES):
-        target = resolve_target(session, options)
+        target = resolve_target(session, options.target, options.namespace)
         warn_of_missing_zone(session, options.at)
-        filters = rules.Filters(HistoryCatalog(session), options)
+        filters = rules.Filters(
+            HistoryCatalog(session), arguments.typed(rules.FilterOptions, options)
+        )
         origin = find_origin(session, cluster, target, options)
         named = [*filters.named, f"{target.kind.name}/{target.name}"]
         session.rows("SET jit = off; BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY")
@@ -230,8 +232,8 @@ def prepare(session: Session, cluster: Cluster | None, options: Namespace) -> Pr
 
 def run(options: Namespace) -> Exit:
     settings.choose(options)
-    cluster = shared.open_cluster(options)
-    shared.choose_namespace(options, cluster)
+    cluster = shared.open_cluster(arguments.typed(shared.ClusterOptions, options))
+    options.namespace = shared.choose_namespace(options.namespace, cluster)
     session, origin, found, plan, is_partial = integrity.on_any_member(
         options, partial(prepare, cluster=cluster, options=options)
     )

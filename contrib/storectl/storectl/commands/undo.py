@@ -84,7 +84,7 @@ def open_cluster(session: Session, change: Change, options: Namespace) -> Cluste
     settings.choose_cluster(options)
     if options.kubeconfig is None:
         options.kubeconfig = credentials.default_kubeconfig()
-    cluster = shared.open_cluster(options)
+    cluster = shared.open_cluster(arguments.typed(shared.ClusterOptions, options))
     assert cluster is not None
     cluster.writer.name = changes.UNDO_MANAGER + change.id
     if not options.other_cluster:
@@ -109,7 +109,9 @@ def prepare(session: Session, options: Namespace) -> Prepared:
     with integrity.checked(session, integrity.PAST_STATES):
         session.rows("SET jit = off")
         session.begin_reading()
-        filters = rules.Filters(HistoryCatalog(session), options)
+        filters = rules.Filters(
+            HistoryCatalog(session), arguments.typed(rules.FilterOptions, options)
+        )
         change, items, found = read_change(session, options)
         cluster = open_cluster(session, change, options)
         lacks = change_coverage.lacks_of_containers(

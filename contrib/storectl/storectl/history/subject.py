@@ -1,7 +1,7 @@
 """Arguments that name an object, which may no longer exist, and a time in its history."""
 
 import re
-from argparse import ArgumentParser, Namespace
+from argparse import ArgumentParser
 from dataclasses import dataclass
 from functools import cached_property
 
@@ -57,12 +57,12 @@ def add_target(parser: ArgumentParser) -> None:
     parser.add_argument("--origin", type=arguments.origin, help=text)
 
 
-def resolve_target(session: Session, options: Namespace) -> Target:
-    text, _, name = options.target.partition("/")
+def resolve_target(session: Session, given: str, namespace: str) -> Target:
+    text, _, name = given.partition("/")
     if not name:
-        raise CommandError(f'"{options.target}" is not of the form TYPE/NAME', code=Exit.USAGE)
+        raise CommandError(f'"{given}" is not of the form TYPE/NAME', code=Exit.USAGE)
     kind = HistoryCatalog(session).resolve(text)
-    return Target(kind, options.namespace if kind.namespaced else "", name)
+    return Target(kind, namespace if kind.namespaced else "", name)
 
 
 def resolve_time(session: Session, text: str | None) -> str | None:

@@ -11,7 +11,6 @@ import itertools
 import os
 import re
 import shlex
-from argparse import Namespace
 from contextlib import suppress
 from pathlib import Path
 
@@ -228,11 +227,11 @@ def other_member_error(server: Server, owner: str, bundle: Bundle) -> CommandErr
 
 
 def plan(
-    server: Server, bundle: Bundle, options: Namespace, first: dict[str, str]
+    server: Server, bundle: Bundle, listen: str | None, given: dict[str, str], first: dict[str, str]
 ) -> dict[Path, bytes]:
     """Return the configuration files for a bundle that is about to be installed.
 
-    "first" has the settings for a server that is not configured yet.
+    "given" has the user's settings, and "first" those for a server that is not configured yet.
     """
     home = bundle.directory.parent
     previous: dict[str, str] = {}
@@ -241,9 +240,9 @@ def plan(
     if previous.get("store.node_name", bundle.name) != bundle.name:
         raise other_member_error(server, previous["store.node_name"], bundle)
     wanted = required_settings(server, bundle)
-    if options.listen or not previous or Bundle.load(bundle.directory).member != bundle.member:
-        wanted |= network_settings(server, bundle, options.listen)
-    wanted |= dict(options.set)
+    if listen or not previous or Bundle.load(bundle.directory).member != bundle.member:
+        wanted |= network_settings(server, bundle, listen)
+    wanted |= given
     automatic = read_settings(server.data / "postgresql.auto.conf")
     for name, value in automatic.items():
         if wanted.get(name, value) != value:

@@ -5,7 +5,6 @@ The check is the extension's store_host_check.sql, which CREATE EXTENSION and he
 
 import json
 import re
-from argparse import Namespace
 from dataclasses import dataclass
 from typing import Any
 
@@ -131,13 +130,19 @@ def certificate_error(consumers: list[Finding]) -> CommandError:
 
 
 def obstacles(
-    server: Server, database: str, raised: dict[str, str], is_first: bool, options: Namespace
+    server: Server,
+    database: str,
+    raised: dict[str, str],
+    given: dict[str, str],
+    *,
+    is_first: bool,
+    replaces_certificate: bool,
 ) -> list[CommandError]:
     """Return the reasons not to go on, and warn of the rest."""
-    findings, given = find(server, database), dict(options.set)
+    findings = find(server, database)
     errors = of_standbys(server, findings, raised, given)
     consumers = [each for each in findings if each.code == "tls_consumer"]
-    if consumers and is_first and not options.replace_certificate:
+    if consumers and is_first and not replaces_certificate:
         errors.append(certificate_error(consumers))
     if is_first and (roles := foreign_roles(server)):
         hint = "Nothing was changed. Rename yours with ALTER ROLE."

@@ -1,6 +1,6 @@
 """Applies manifests, or computes what that would change."""
 
-from argparse import SUPPRESS, ArgumentParser, Namespace
+from argparse import SUPPRESS, ArgumentParser
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Any
@@ -9,7 +9,7 @@ from storectl.database import Row, Session
 from storectl.errors import CommandError
 from storectl.manifest import confidential, objects
 from storectl.manifest.kinds import DEFINITION, Catalog, Kind
-from storectl.manifest.loader import Loader, add_files, is_definition, type_of
+from storectl.manifest.loader import Files, Loader, add_files, is_definition, type_of
 from storectl.manifest.objects import Object
 from storectl.output import warn
 from storectl.visibility import Scope, Visibility
@@ -26,6 +26,17 @@ DIFF = """
 TRANSACTION = "SELECT results FROM store.txn('[]', %s, field_manager => %s, reason => %s)"
 
 
+@dataclass(kw_only=True)
+class ApplyOptions(Files):
+    """The options of add_options(), and the reason to record in the history."""
+
+    field_manager: str
+    server_side: bool
+    force_conflicts: bool
+    validate: str | None
+    reason: str
+
+
 def add_options(parser: ArgumentParser) -> None:
     add_files(parser, required=True)
     add = parser.add_argument
@@ -38,7 +49,7 @@ def add_options(parser: ArgumentParser) -> None:
     add("--v", dest="validate", nargs="?", choices=LEVELS, const="strict", help=SUPPRESS)
 
 
-def configure_session(session: Session, options: Namespace) -> str:
+def configure_session(session: Session, options: ApplyOptions) -> str:
     """Return the level of validation."""
     default = session.value("SELECT setting FROM pg_settings WHERE name = 'store.validation'")
     level = LEVELS[options.validate or ("strict" if default == "strict" else "strings")]
@@ -65,7 +76,7 @@ class Outcome:
 
 
 class Applier:
-    def __init__(self, session: Session, options: Namespace, *, writes: bool) -> None:
+    def __init__(self, session: Session, options: ApplyOptions, *, writes: bool) -> None:
         self.session = session
         self.options = options
         self.writes = writes
@@ -175,7 +186,7 @@ class Applier:
 class AtomicApplier(Applier):
     """Collects the writes, and submits them as one transaction if no object was refused."""
 
-    def __init__(self, session: Session, options: Namespace, *, writes: bool) -> None:
+    def __init__(self, session: Session, options: ApplyOptions, *, writes: bool) -> None:
         super().__init__(session, options, writes=writes)
         self.removes_nulls = False  # store.txn() applies only as the API server does
         self.operations: list[Object] = []

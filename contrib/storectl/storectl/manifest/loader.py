@@ -1,9 +1,10 @@
 """The objects in the files of a command, each with its kind and namespace."""
 
 import json
-from argparse import ArgumentParser, Namespace
+from argparse import ArgumentParser
 from collections.abc import Iterator
 from contextlib import contextmanager
+from dataclasses import dataclass
 from typing import Any
 
 import psycopg
@@ -16,6 +17,16 @@ from storectl.manifest.objects import Object
 from storectl.manifest.reader import Reader
 from storectl.output import warn
 from storectl.visibility import Scope, Visibility
+
+
+@dataclass(kw_only=True)
+class Files:
+    """The options of add_files()."""
+
+    filename: list[str] | None
+    recursive: bool
+    namespace: str | None
+    selector: str | None
 
 
 def add_files(parser: ArgumentParser, *, required: bool) -> None:
@@ -56,7 +67,7 @@ def check_shape(value: Any) -> None:
 class Loader:
     """At level "strict", duplicate keys and unknown kinds are errors and not warnings."""
 
-    def __init__(self, catalog: Catalog, options: Namespace, *, level: str) -> None:
+    def __init__(self, catalog: Catalog, options: Files, *, level: str) -> None:
         self.catalog = catalog
         self.options = options
         self.reader = Reader(

@@ -7,21 +7,12 @@ which reads api_source and encodes with api_objects.
 import re
 import signal
 import sys
-from argparse import ArgumentParser, ArgumentTypeError, Namespace
+from argparse import ArgumentParser, ArgumentTypeError
+from typing import NoReturn
 
 from storectl.errors import CommandError, Exit
 from storectl.kube import credentials
-
-OPTIONS = ("context", "helm_values", "kinds", "namespaces", "secret_values", "skip_kinds")
-ETCD_OPTIONS = (
-    "advance_revisions",
-    "cutover",
-    "from_ca",
-    "from_cert",
-    "from_key",
-    "from_password_file",
-    "from_user",
-)
+from storectl.mirror.options import ApiOptions
 
 
 def names(text: str) -> list[str]:
@@ -62,12 +53,7 @@ def prefix_of(origin: bytes | None) -> bytes:
     return path + b"/"
 
 
-def run(options: Namespace) -> Exit:
-    given = [name for name in ETCD_OPTIONS if getattr(options, name)]
-    if given or options.prefix != b"/registry/":
-        flag = (given or ["prefix"])[0].replace("_", "-")
-        raise CommandError(f"--{flag} does not apply to --kubeconfig", code=Exit.USAGE)
-    prefix = prefix_of(options.origin)
+def run(options: ApiOptions, prefix: bytes) -> NoReturn:
     # Other commands import this module too, and should not wait for the libraries.
     from storectl.mirror.api_follower import ApiFollower
 

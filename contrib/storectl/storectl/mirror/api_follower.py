@@ -4,7 +4,6 @@ import json
 import secrets
 import sys
 import time
-from argparse import Namespace
 from contextlib import closing, suppress
 from dataclasses import replace
 from typing import NoReturn
@@ -49,6 +48,7 @@ from storectl.mirror.follower import (
     RETRY_SECONDS,
     is_transient,
 )
+from storectl.mirror.options import ApiOptions
 from storectl.mirror.space import await_space
 from storectl.mirror.target import UNVERIFIED, Conflict
 from storectl.output import print_line, progress, warn
@@ -62,7 +62,7 @@ class ApiFollower:
     target: ApiTarget
     kinds: Kinds
 
-    def __init__(self, options: Namespace, prefix: bytes) -> None:
+    def __init__(self, options: ApiOptions, prefix: bytes) -> None:
         self.options, self.prefix = options, prefix
         self.client = Client(options.kubeconfig, options.context)
         self.source = Source(self.client, identify(self.client), self.client.server)

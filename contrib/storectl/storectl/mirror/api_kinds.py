@@ -2,7 +2,6 @@
 
 import threading
 import time
-from argparse import Namespace
 from collections.abc import Callable
 from dataclasses import replace
 from difflib import get_close_matches
@@ -18,6 +17,7 @@ from storectl.mirror.api_reader import Reader, checked_response
 from storectl.mirror.api_source import Channel, Source, Stopped
 from storectl.mirror.api_target import RESERVED_BYTES, ApiTarget, Gap, Position, Queue, Removal
 from storectl.mirror.follower import HEARTBEAT_SECONDS, RETRY_SECONDS
+from storectl.mirror.options import ApiOptions
 from storectl.output import warn
 
 # Mirrored only if --kinds names them.  The two kinds of Events are the same objects.
@@ -55,17 +55,17 @@ def check_spelling(skipped: list[str], served: list[Resource], new: list[Resourc
             )
 
 
-def scopes(resource: Resource, options: Namespace) -> list[str]:
+def scopes(resource: Resource, options: ApiOptions) -> list[str]:
     """Return the namespaces in which a kind is followed.  An empty name stands for all."""
     is_limited = resource.namespaced and resource.name not in options.wide_kinds
     return (is_limited and options.namespaces) or [""]
 
 
-def is_wanted(resource: Resource, options: Namespace) -> bool:
+def is_wanted(resource: Resource, options: ApiOptions) -> bool:
     return resource.namespace in scopes(resource, options) and is_chosen(resource, options)
 
 
-def is_chosen(resource: Resource, options: Namespace) -> bool:
+def is_chosen(resource: Resource, options: ApiOptions) -> bool:
     if matches(resource, options.skip_kinds):
         return False
     if resource.name in OPTIONAL:
@@ -91,7 +91,7 @@ def is_gone(client: Client, resource: Resource) -> bool:
 class Kinds:
     """A reader for each kind, and a thread each for probes, discovery and comparisons."""
 
-    def __init__(self, source: Source, target: ApiTarget, options: Namespace, key: bytes) -> None:
+    def __init__(self, source: Source, target: ApiTarget, options: ApiOptions, key: bytes) -> None:
         self.source, self.options, self.marker_key = source, options, key
         self.target = target  # other threads only ask it for the moment
         self.queue, self.channel = Queue(), Channel(source)

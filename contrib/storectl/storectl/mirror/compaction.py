@@ -5,10 +5,9 @@ the events of the mirror (src/state/keys/key_stamps.h).  Compaction discards the
 keys and resources, so it is automatic only where that is just the mirror's last hour.
 """
 
-from argparse import Namespace
-
 from storectl.errors import CommandError
 from storectl.keys import MIRROR_RECORDS
+from storectl.mirror.options import EtcdOptions
 from storectl.mirror.target import Target
 from storectl.output import confirm, warn
 
@@ -43,7 +42,7 @@ def obstacle(target: Target) -> str | None:
     return None
 
 
-def decide(target: Target, options: Namespace) -> bool:
+def decide(target: Target, options: EtcdOptions) -> bool:
     if options.history == "keep":
         return False
     if reason := obstacle(target):
@@ -61,7 +60,7 @@ def decide(target: Target, options: Namespace) -> bool:
     return False
 
 
-def compact(target: Target, options: Namespace) -> None:
+def compact(target: Target, options: EtcdOptions) -> None:
     """The copy can take minutes, in which the reasons for the decision may have changed."""
     session = target.session
     session.rows("SET store.request_timeout = '5min'")

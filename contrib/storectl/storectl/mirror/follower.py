@@ -5,7 +5,6 @@ import json
 import os
 import secrets
 import time
-from argparse import Namespace
 from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
 
@@ -19,6 +18,7 @@ from storectl.etcd.messages import Message, delete, put
 from storectl.keys import MIRROR_RECORDS, prefix_end
 from storectl.mirror import comparison, revisions
 from storectl.mirror.feed import Feed
+from storectl.mirror.options import EtcdOptions
 from storectl.mirror.space import await_space
 from storectl.mirror.target import UNVERIFIED, Conflict, Target, TooLarge, size_of
 from storectl.output import progress, warn
@@ -47,7 +47,7 @@ class Follower:
     source: Etcd
     target: Target
 
-    def __init__(self, options: Namespace, login: tuple[str, str] | None) -> None:
+    def __init__(self, options: EtcdOptions, login: tuple[str, str] | None) -> None:
         self.options = options
         self.login = login
         self.urls: list[str] = options.source.split(",")

@@ -3,14 +3,13 @@
 Advancing them rebuilds the other members, so it is best done before the first copy.
 """
 
-from argparse import Namespace
-
 from storectl.cluster import advancing
 from storectl.cluster.survey import check_unfinished
 from storectl.database import Session
 from storectl.errors import CommandError
 from storectl.etcd.client import Compacted
 from storectl.keys import HEADROOM
+from storectl.mirror.options import EtcdOptions
 from storectl.mirror.target import Target
 from storectl.output import confirm, warn
 
@@ -32,22 +31,22 @@ def is_past(target: Target, revision: int) -> bool:
     return False
 
 
-def confirm_advance(target: Target, options: Namespace) -> None:
+def confirm_advance(target: Target, options: EtcdOptions) -> None:
     advancing.check(target.session)
     confirm(options, advancing.CONSEQUENCE)
 
 
-def advance(target: Target, revision: int, options: Namespace) -> None:
-    advancing.advance(target.session, revision + HEADROOM, options)
+def advance(target: Target, revision: int, options: EtcdOptions) -> None:
+    advancing.advance(target.session, revision + HEADROOM, options.certs)
 
 
-def resume(session: Session, options: Namespace) -> None:
+def resume(session: Session, options: EtcdOptions) -> None:
     """Finish an advance that was confirmed and then interrupted.  Members may be missing."""
     if (revision := advancing.interrupted(session)) is None:
         # A restore needs a cluster without data.
         check_unfinished(session, lambda operation: not operation.has_founded)
     elif session.is_superuser():
-        advancing.advance(session, revision, options)
+        advancing.advance(session, revision, options.certs)
     else:
         message = "advancing the store's revisions has not finished"
         hint = "Repeat the command with --certs certs/admin."
@@ -61,7 +60,7 @@ def is_unused(target: Target) -> bool:
     return target.first_revision == 1 and session.is_superuser() and bool(session.value(IS_UNUSED))
 
 
-def prepare(target: Target, revision: int, options: Namespace) -> None:
+def prepare(target: Target, revision: int, options: EtcdOptions) -> None:
     """Before the first copy, advance the revisions if that disturbs no client or was requested."""
     # A mirror that follows needs room for the source's later writes.
     goal = revision if options.cutover else revision + HEADROOM

@@ -6,7 +6,6 @@ its own, which no service manager or runbook repeats by accident.
 """
 
 import hashlib
-from argparse import Namespace
 from collections.abc import Mapping
 
 from storectl.errors import CommandError
@@ -15,6 +14,7 @@ from storectl.etcd.client import shown
 from storectl.mirror import users
 from storectl.mirror.follower import Follower
 from storectl.mirror.target import Stored, Target
+from storectl.options import Confirming
 from storectl.output import confirm
 
 NOTE, USERS_NOTE = b"cutover", b"users"
@@ -58,7 +58,7 @@ def require_unchanged_source(follower: Follower) -> None:
             raise CommandError(f"{before}, but not with the users that the source has now", hint)
 
 
-def reopen(target: Target, options: Namespace) -> None:
+def reopen(target: Target, options: Confirming) -> None:
     """Make the server refuse the prefix's clients again, and the next run relist."""
     if target.state.phase != "finished":
         return

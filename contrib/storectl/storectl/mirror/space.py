@@ -5,7 +5,6 @@ and a first copy would then not show as stalled.  So the next attempt waits for 
 """
 
 import time
-from argparse import Namespace
 from contextlib import closing
 
 import psycopg
@@ -14,6 +13,7 @@ from storectl.database import connect
 from storectl.errors import CommandError
 from storectl.etcd.calls import NoSpace, call
 from storectl.keys import prefix_end
+from storectl.options import Connecting
 from storectl.output import warn
 
 POLL_SECONDS = 1
@@ -21,7 +21,7 @@ POLL_SECONDS = 1
 POLLS_WITH_QUOTA, POLLS_WITHOUT_QUOTA = 300, 10
 
 
-def free_space(options: Namespace, prefix: bytes) -> dict[tuple[bytes, str], int]:
+def free_space(options: Connecting, prefix: bytes) -> dict[tuple[bytes, str], int]:
     """Return what is left of each limit that concerns the prefix."""
     bounds = {"key": prefix or b"\0", "range_end": prefix_end(prefix)}
     try:
@@ -39,7 +39,7 @@ def free_space(options: Namespace, prefix: bytes) -> dict[tuple[bytes, str], int
     }
 
 
-def await_space(error: NoSpace, options: Namespace, prefix: bytes) -> None:
+def await_space(error: NoSpace, options: Connecting, prefix: bytes) -> None:
     """Return when another attempt is worthwhile."""
     before = free_space(options, prefix)
     warn(f"the mirror is stalled until there is free space: {error}. {error.hint}")

@@ -7,7 +7,6 @@ import base64
 import hashlib
 import secrets
 import tempfile
-from argparse import Namespace
 from collections.abc import Iterator
 from contextlib import suppress
 from itertools import chain
@@ -20,6 +19,7 @@ from storectl.etcd.accounts import ROOT, Accounts, User
 from storectl.etcd.calls import EtcdCalls, decode
 from storectl.etcd.client import Etcd, shown
 from storectl.etcd.messages import classes_of
+from storectl.mirror.options import EtcdOptions
 from storectl.output import confirm, warn, with_progress
 
 STORED = "SELECT convert_to(section, 'UTF8') AS s, name, value FROM store.cluster_data"
@@ -52,7 +52,7 @@ def download(source: Etcd) -> Accounts:
             return Accounts.of_records(reader.cluster_data())
 
 
-def are_copied(source: Etcd, options: Namespace) -> bool:
+def are_copied(source: Etcd, options: EtcdOptions) -> bool:
     """Users belong to no prefix, and kine has none."""
     return not (options.prefix or options.without_users) and source.header(b"").cluster_id != 0
 
@@ -94,7 +94,7 @@ def stored(target: EtcdCalls) -> Accounts:
 
 
 def deletions(
-    target: EtcdCalls, theirs: Accounts, options: Namespace, *, is_repeated: bool
+    target: EtcdCalls, theirs: Accounts, options: EtcdOptions, *, is_repeated: bool
 ) -> list[Request]:
     """Decide about the users and roles that only the store has.
 

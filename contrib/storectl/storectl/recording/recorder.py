@@ -10,7 +10,6 @@ import signal
 import subprocess
 import sys
 import time
-from argparse import Namespace
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import NoReturn
@@ -26,7 +25,9 @@ from storectl.mirror.api_gaps import ALL_KINDS
 from storectl.mirror.api_source import OtherCluster, Source
 from storectl.mirror.api_target import ApiTarget
 from storectl.mirror.follower import DELAY_SECONDS
+from storectl.mirror.options import ApiOptions
 from storectl.mirror.target import UNVERIFIED
+from storectl.options import CommonOptions
 from storectl.output import progress, warn
 from storectl.recording.settings import RULE, Recording
 
@@ -58,7 +59,7 @@ def stop(recording: Recording) -> None:
         time.sleep(POLL_SECONDS)
 
 
-def follow(recording: Recording, options: Namespace) -> NoReturn:
+def follow(recording: Recording, options: CommonOptions, *, relist: bool) -> NoReturn:
     """Be the process.  The options name the store."""
     with recording.file("lock").open("a") as lock:
         # Recording.process() holds the lock for a moment.
@@ -73,19 +74,18 @@ def follow(recording: Recording, options: Namespace) -> NoReturn:
             raise CommandError(f"{recording.origin} is being recorded by another process")
         lock.truncate(0)
         print(os.getpid(), file=lock, flush=True)
-        mirror = Namespace(
-            **vars(options)
-            | {
-                "kubeconfig": recording.kubeconfig,
-                "context": recording.context,
-                "namespaces": recording.namespaces,
-                "wide_kinds": recording.wide_kinds,
-                "secret_values": recording.secrets == "all",
-                "helm_values": recording.secrets != "none",
-                "kinds": [],
-                "skip_kinds": [],
-                "compare_interval": COMPARE_SECONDS,
-            }
+        mirror = ApiOptions(
+            **vars(options),
+            relist=relist,
+            compare_interval=COMPARE_SECONDS,
+            kubeconfig=recording.kubeconfig,
+            context=recording.context,
+            kinds=[],
+            skip_kinds=[],
+            namespaces=recording.namespaces,
+            wide_kinds=recording.wide_kinds,
+            helm_values=recording.secrets != "none",
+            secret_values=recording.secrets == "all",
         )
         signal.signal(signal.SIGTERM, lambda *_: sys.exit(Exit.OK))
         ApiFollower(mirror, f"{recording.origin}/".encode()).run()

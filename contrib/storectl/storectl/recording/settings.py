@@ -4,10 +4,10 @@ import fcntl
 import json
 import os
 import re
-from argparse import Namespace
 from contextlib import suppress
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
+from typing import Protocol
 
 from storectl.errors import CommandError, Exit
 from storectl.files import write_file
@@ -29,6 +29,17 @@ NO_STORE_HINT = (
     " --certs."
 )
 RULE = "SELECT duration::text FROM store.retention WHERE kind IS NULL AND origin = %s"
+
+
+class Choices(Protocol):
+    """The options of a command that a recording fills in, where the user has left them open."""
+
+    dsn: str
+    certs: Path | None
+    origin: str | None
+    context: str | None
+    kubeconfig: str | None  # missing in commands that do not write to a cluster
+    connection_hint: str
 
 
 def home() -> Path:
@@ -75,7 +86,7 @@ class Recording:
             return context.text("namespace") or "default"
         return "default"
 
-    def use_store(self, options: Namespace) -> None:
+    def use_store(self, options: Choices) -> None:
         """Set the options for a connection, and start the local store if it is stopped."""
         options.certs = Path(self.certs) if self.certs else None
         options.dsn = local_store.start(home()) if self.is_local else self.dsn
@@ -106,7 +117,7 @@ def origin_for(context: str) -> str:
     return "/" + (re.sub(r"[^A-Za-z0-9_.@-]+", "-", context).strip(".-")[-100:] or "cluster")
 
 
-def names_store(options: Namespace) -> bool:
+def names_store(options: Choices) -> bool:
     return bool(options.dsn or options.certs or any(map(os.environ.get, STORE_VARIABLES)))
 
 
@@ -116,7 +127,7 @@ def current_context(files: str | None) -> str | None:
     return None
 
 
-def find(options: Namespace) -> Recording | None:
+def find(options: Choices) -> Recording | None:
     """Return the recording that the options or kubectl's context name, or else the only one."""
     found = [each for each in recordings() if options.origin in (None, each.origin)]
     files, context = getattr(options, "kubeconfig", None), options.context
@@ -134,7 +145,7 @@ def find(options: Namespace) -> Recording | None:
     return found[0] if found else None
 
 
-def choose(options: Namespace) -> Recording | None:
+def choose(options: Choices) -> Recording | None:
     """Unless the user has named a store, use a recording's store, origin and cluster."""
     recording = None if names_store(options) else find(options)
     if recording:
@@ -147,7 +158,7 @@ def choose(options: Namespace) -> Recording | None:
     return recording
 
 
-def choose_store(options: Namespace) -> None:
+def choose_store(options: Choices) -> None:
     """An ID is unique in a store, so the recordings of one store need not be told apart."""
     found = [] if names_store(options) else recordings()
     if len({(each.dsn, each.certs) for each in found}) == 1:
@@ -158,7 +169,7 @@ def choose_store(options: Namespace) -> None:
         options.connection_hint = NO_STORE_HINT
 
 
-def choose_cluster(options: Namespace) -> None:
+def choose_cluster(options: Choices) -> None:
     """Use the kubeconfig and the context with which an origin is recorded."""
     for recording in recordings() if getattr(options, "kubeconfig", "") is None else ():
         if recording.origin == options.origin:

@@ -1,6 +1,5 @@
 """The API server through which objects are restored, and its relation to an origin."""
 
-from argparse import Namespace
 from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
 from typing import TypeVar
@@ -48,8 +47,8 @@ def check_not_terminating(value: Object) -> None:
 
 
 class Cluster:
-    def __init__(self, options: Namespace) -> None:
-        self.client = Client(options.kubeconfig, options.context)
+    def __init__(self, kubeconfig: str, context: str | None) -> None:
+        self.client = Client(kubeconfig, context)
         self.writer = Writer(self.client)
         self.landmark: tuple[tuple[str, str, str | None, str], str] | None = None  # and its uid
         self.lists: dict[tuple[str, str], list[Object]] = {}  # by kind and namespace

@@ -1,7 +1,7 @@
 """Finds the objects that would harm a cluster if their bytes were written behind its API server."""
 
-from argparse import Namespace
 from collections.abc import Callable, Iterator
+from dataclasses import dataclass
 from functools import cache
 
 from storectl.database import Session
@@ -74,9 +74,17 @@ def check_not_mirrored(session: Session, origin: str) -> None:
         raise CommandError(message, THROUGH_API)
 
 
+@dataclass(kw_only=True)
+class Assurances:
+    """The options with which the user rules out a hazard."""
+
+    controllers_stopped: bool
+    encryption_key: list[str]
+
+
 class Hazards:
     def __init__(
-        self, session: Session, origin: str, plan: list[State], options: Namespace
+        self, session: Session, origin: str, plan: list[State], options: Assurances
     ) -> None:
         self.origin = origin
         self.options = options
@@ -155,7 +163,7 @@ class Hazards:
                 state.action = REFUSED + reason
 
 
-def mark(session: Session, origin: str, plan: list[State], options: Namespace) -> None:
+def mark(session: Session, origin: str, plan: list[State], options: Assurances) -> None:
     if options.controllers_stopped and session.value(IS_LEADING, origin):
         message = "kube-controller-manager has renewed its Lease in the last 15 s"
         raise CommandError(message, "Stop all of its replicas, and repeat the command.")

@@ -1,8 +1,9 @@
 """The options that undo, undelete and revert share, and the origin and cluster that they select."""
 
 import re
-from argparse import ArgumentParser, ArgumentTypeError, Namespace
+from argparse import ArgumentParser, ArgumentTypeError
 from contextlib import suppress
+from dataclasses import dataclass
 
 from storectl.database import Session
 from storectl.errors import CommandError, Exit
@@ -46,28 +47,37 @@ def conclude(problems: list[str], hints: list[str], code: Exit = Exit.DEGRADED) 
     return Exit.OK
 
 
-def open_cluster(options: Namespace) -> Cluster | None:
+@dataclass(kw_only=True)
+class ClusterOptions:
+    kubeconfig: str | None
+    context: str | None
+    other_cluster: bool
+    origin: str | None
+
+
+def open_cluster(options: ClusterOptions) -> Cluster | None:
     if options.kubeconfig == "":
         raise CommandError("--kubeconfig must not be empty", code=Exit.USAGE)
     if options.kubeconfig is None and (options.context or options.other_cluster):
         raise CommandError("--context and --other-cluster require --kubeconfig", code=Exit.USAGE)
     if options.kubeconfig and options.origin == "sql":
         raise CommandError('origin "sql" has no API server', "Omit --kubeconfig.", Exit.USAGE)
-    return Cluster(options) if options.kubeconfig else None
+    return Cluster(options.kubeconfig, options.context) if options.kubeconfig else None
 
 
-def choose_namespace(options: Namespace, cluster: Cluster | None) -> None:
-    if options.namespace is None:
-        options.namespace = cluster.client.endpoint.namespace if cluster else "default"
+def choose_namespace(given: str | None, cluster: Cluster | None) -> str:
+    if given is not None:
+        return given
+    return cluster.client.endpoint.namespace if cluster else "default"
 
 
-def live_origins(session: Session, target: Target, options: Namespace) -> list[str]:
+def live_origins(session: Session, target: Target, wanted: str | None) -> list[str]:
     table = "store.objects"
     if not can_read(session, table):
         table = "(SELECT *, 'sql' AS origin FROM store.resources)"
     query = f"SELECT DISTINCT origin FROM {table} AS o WHERE {IS_TARGET} ORDER BY 1"
     origins = [row["origin"] for row in session.named_rows(query, identity(target))]
-    return [origin for origin in origins if options.origin in (None, origin)]
+    return [origin for origin in origins if wanted in (None, origin)]
 
 
 def choose_origin(
@@ -75,13 +85,13 @@ def choose_origin(
     cluster: Cluster | None,
     target: Target,
     origins: list[str],
-    options: Namespace,
+    other_cluster: bool,
 ) -> str | None:
     if cluster and origins == ["sql"]:
         raise CommandError(f"{target} was written through SQL", "Omit --kubeconfig.")
     if cluster:
         origins = [origin for origin in origins if origin != "sql"]
-        if not options.other_cluster:
+        if not other_cluster:
             origins = cluster.choose_origins(session, origins, target.namespace or target.name)
     if len(origins) > 1:
         names = printable(", ".join(origins))

@@ -4,7 +4,6 @@ Nothing records why an RBAC object was deleted, so one that went before its name
 revoked, even if the same "kubectl delete -f" removed both.  "helm uninstall" does leave a record.
 """
 
-from argparse import Namespace
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
@@ -58,8 +57,16 @@ class Pattern:
         return is_type and target.name in ("", state.name)
 
 
+@dataclass(kw_only=True)
+class FilterOptions:
+    kind: list[str]
+    include: list[str]
+    exclude: list[str]
+    selector: str | None
+
+
 class Filters:
-    def __init__(self, catalog: Catalog, options: Namespace) -> None:
+    def __init__(self, catalog: Catalog, options: FilterOptions) -> None:
         def parse(values: list[str]) -> list[Pattern]:
             texts = [text for value in values for text in value.split(",")]
             if not all(all(text.split("/", 1)) for text in texts):

@@ -1,6 +1,5 @@
 """Finds the deleted objects that belong to the target of an undelete."""
 
-from argparse import Namespace
 from dataclasses import dataclass, replace
 from datetime import timedelta
 
@@ -45,9 +44,9 @@ def identity(target: Target) -> dict[str, object]:
     return {"group": target.kind.group, "kinds": target.stored_kinds, **names}
 
 
-def origins_of(session: Session, target: Target, options: Namespace) -> list[str]:
+def origins_of(session: Session, target: Target, at: str | None, wanted: str | None) -> list[str]:
     """Return the origins with a deletion of the target or, with --at, in that namespace."""
-    since = resolve_time(session, options.at) if target.kind.label == "namespace" else None
+    since = resolve_time(session, at) if target.kind.label == "namespace" else None
     found: set[str] = set()
     for table, source in ("store.key_events", KEYS), ("store.states", RESOURCES):
         query = f"""
@@ -58,7 +57,7 @@ def origins_of(session: Session, target: Target, options: Namespace) -> list[str
         if can_read(session, table):
             rows = session.named_rows(query, identity(target) | {"since": since})
             found.update(row["origin"] for row in rows)
-    return sorted(origin for origin in found if options.origin in (None, origin))
+    return sorted(origin for origin in found if wanted in (None, origin))
 
 
 def mirrored_kinds(session: Session) -> dict[str, set[tuple[str, str]]]:

@@ -3,13 +3,13 @@
 The tenant's clients know that store's revisions and versions, so these must not go back.
 """
 
-from argparse import Namespace
 from collections.abc import Iterator
 
 from storectl.backup import formats
 from storectl.backup.records import Key
 from storectl.backup.snapshot_file import SnapshotFile
 from storectl.backup.tenant import sources
+from storectl.backup.tenant.options import RestoreOptions
 from storectl.cluster import advancing
 from storectl.database import Session
 from storectl.errors import CommandError
@@ -23,11 +23,11 @@ STAMPS = """
 """
 
 
-def seen_revision(file: SnapshotFile, options: Namespace) -> int:
+def seen_revision(file: SnapshotFile, options: RestoreOptions) -> int:
     return max(file.revision if options.file else 0, options.after_revision or 0)
 
 
-def revision_to_pass(session: Session, file: SnapshotFile, options: Namespace) -> int | None:
+def revision_to_pass(session: Session, file: SnapshotFile, options: RestoreOptions) -> int | None:
     """Return the revision past which the store must first advance, if there is one."""
     seen = seen_revision(file, options)
     if sources.check_readable(session, options.prefix) >= seen:
@@ -89,7 +89,9 @@ def check_stamps(session: Session, prefix: bytes, wanted: list[stamps.Stamps]) -
             raise CommandError("a key has not regained its version", "Repeat the command.")
 
 
-def finish(session: Session, file: SnapshotFile, options: Namespace, written: set[bytes]) -> None:
+def finish(
+    session: Session, file: SnapshotFile, options: RestoreOptions, written: set[bytes]
+) -> None:
     """Restore the versions, and refuse the other store's revisions."""
     calls = EtcdCalls(Session(session.parameters))
     wanted = list(earlier_stamps(session, file, options.prefix, written))

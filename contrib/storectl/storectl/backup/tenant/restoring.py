@@ -8,7 +8,6 @@ import hashlib
 import secrets
 import tempfile
 import time
-from argparse import Namespace
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, closing, contextmanager
@@ -24,6 +23,7 @@ from storectl.backup import backup_files, formats, records
 from storectl.backup.records import Key, Lease
 from storectl.backup.snapshot_file import SnapshotFile
 from storectl.backup.tenant import leases, moving, sources
+from storectl.backup.tenant.options import RestoreOptions
 from storectl.backup.tenant.sources import Scope
 from storectl.cluster import advancing
 from storectl.cluster_id import is_related
@@ -253,7 +253,7 @@ def check_result(session: Session, plan: Plan, scope: Scope) -> None:
     )
 
 
-def spool_past(session: Session, options: Namespace, path: Path) -> Scope:
+def spool_past(session: Session, options: RestoreOptions, path: Path) -> Scope:
     """Write the past to a file, because the restore itself may push it out of the history."""
     sources.check_readable(session, options.prefix)
     if (time := resolve_time(session, options.at)) != options.at:
@@ -261,7 +261,7 @@ def spool_past(session: Session, options: Namespace, path: Path) -> Scope:
         progress(f"to repeat this restore, use --at '{time}'")
     with session.connection.transaction(), path.open("wb") as stream:
         session.rows("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
-        scope, revision = sources.find_past(session, options.prefix, options.at)
+        scope, revision = sources.find_past(session, options.prefix, str(time))
         keys = sources.past(session, scope, revision)
         stream.writelines(records.write(options.prefix, revision, keys))
     if scope.origin is not None:
@@ -301,10 +301,10 @@ def conclusion(plan: Plan, scope: Scope, revision: int) -> str:
 
 
 def prepare(
-    session: Session, options: Namespace, path: Path
+    session: Session, options: RestoreOptions, path: Path
 ) -> tuple[Session, SnapshotFile, Scope, Plan]:
     """A key that is missing from the past would be deleted, so the member must be sound."""
-    prefix: bytes = options.prefix
+    prefix = options.prefix
     with integrity.checked(session, integrity.PAST_STATES if options.at else integrity.STATE):
         scope = Scope(prefix) if options.file else spool_past(session, options, path)
         file = formats.verify(path)
@@ -316,12 +316,12 @@ def prepare(
         return session, file, scope, make_plan(session, file, scope)
 
 
-def finish_advance(options: Namespace) -> None:
+def finish_advance(options: RestoreOptions) -> None:
     """An interrupted one has left members out of the cluster, so it precedes all other work."""
     session = connect(options)
     with closing(session.connection):
         if session.is_superuser() and (revision := advancing.interrupted(session)) is not None:
-            advancing.advance(session, revision, options)
+            advancing.advance(session, revision, options.certs)
 
 
 def keep_spare(part: Path) -> Path:
@@ -335,8 +335,8 @@ def keep_spare(part: Path) -> Path:
     return spare
 
 
-def run(options: Namespace) -> Exit:
-    prefix: bytes = options.prefix
+def run(options: RestoreOptions) -> Exit:
+    prefix = options.prefix
     with ExitStack() as cleanup:
         if options.file and not options.dry_run:
             finish_advance(options)
@@ -361,7 +361,7 @@ def run(options: Namespace) -> Exit:
             text = "The tenant's API servers should be stopped meanwhile."
             confirm(options, f"{text} {advancing.CONSEQUENCE}" if goal else text)
             if goal:
-                advancing.advance(session, goal, options)
+                advancing.advance(session, goal, options.certs)
             # The time may have left the default history when the command is repeated.
             spare = keep_spare(path) if options.file is None and scope.origin is None else None
             with leases.kept_alive(Session(session.parameters), plan.choices):
