@@ -10,6 +10,7 @@ from collections.abc import Iterable, Iterator
 from typing import Any
 
 from storectl.errors import CommandError, Exit
+from storectl.json_reader import JsonReader, StructureError
 
 MAX_OBJECT_BYTES = 32 << 20
 READ_AHEAD_BYTES = 1 << 17  # the last object in them is parsed in vain
@@ -21,7 +22,7 @@ def malformed(problem: str) -> CommandError:
     return CommandError(f"the API server's response {problem}", code=Exit.UNAVAILABLE)
 
 
-class ListReader:
+class ListReader(JsonReader):
     """Iterates over the items of a list.  Afterwards, "fields" has its other members."""
 
     def __init__(self, chunks: Iterable[bytes]) -> None:
@@ -55,11 +56,8 @@ class ListReader:
                 return self.text[self.offset]
             self.read_more()
 
-    def take(self, expected: str) -> str:
-        if (character := self.peek()) not in expected:
-            raise malformed("is not a list")
+    def skip(self) -> None:
         self.offset += 1
-        return character
 
     def value(self) -> Any:
         self.peek()
@@ -74,25 +72,14 @@ class ListReader:
                 pass
             self.read_more()
 
-    def members(self, brackets: str) -> Iterator[None]:
-        """Stop before each member of an object or array."""
-        self.take(brackets[0])
-        if self.peek() == brackets[1]:
-            self.take(brackets[1])
-            return
-        yield
-        while self.take("," + brackets[1]) == ",":
-            yield
-
     def __iter__(self) -> Iterator[Any]:
-        for _ in self.members("{}"):
-            name = str(self.value())
-            self.take(":")
-            if name == "items" and self.peek() == "[":
-                yield from (self.value() for _ in self.members("[]"))
-                self.fields[name] = None
-            else:
-                self.fields[name] = self.value()
+        try:
+            for name, is_list in self.keys():
+                if is_list:
+                    yield from self.items()
+                self.fields[name] = None if is_list else self.value()
+        except StructureError:
+            raise malformed("is not a list") from None
         # Any other object would pass for an empty list.
         if self.fields.get("items", True) is not None:
             raise malformed("is not a list")

@@ -11,6 +11,7 @@ import re
 from collections import Counter
 from collections.abc import Iterator
 
+from storectl.json_reader import JsonReader
 from storectl.manifest import limits, scalars
 from storectl.manifest.limits import ManifestError
 
@@ -37,7 +38,7 @@ def measure(value: object, budget: int, depth: int = 1) -> int:
     return budget
 
 
-class JsonParser:
+class JsonParser(JsonReader):
     """Parses the object at data[position], and raises ValueError if it is not JSON."""
 
     def __init__(self, data: bytes, position: int) -> None:
@@ -57,17 +58,12 @@ class JsonParser:
             return self.value(WINDOWS[:2])
         except WindowError:
             pairs: list[tuple[str, object]] = []
-        for _ in self.elements(b"{", b"}"):
-            key = self.value()
-            if not (isinstance(key, str) and self.accept(b":")):
-                raise ValueError("expected a key")
-            is_list = key == "items" and self.peek() == b"["
+        for key, is_list in self.keys():
             pairs.append((key, list(self.items()) if is_list else self.value()))
         return self.mapping(pairs)
 
     def items(self) -> Iterator[object]:
-        for _ in self.elements(b"[", b"]"):
-            item = self.value()
+        for item in super().items():
             if isinstance(item, dict) and "metadata" in item:
                 self.budget = limits.MAX_OBJECT
             yield item
@@ -82,26 +78,13 @@ class JsonParser:
             self.duplicates.update(key for key in counts if counts[key] > 1)
         return result
 
-    def peek(self) -> bytes:
+    def peek(self) -> str:
         if space := SPACE.match(self.data, self.position):
             self.position = space.end()
-        return self.data[self.position : self.position + 1]
+        return self.data[self.position : self.position + 1].decode("latin-1")
 
-    def accept(self, token: bytes) -> bool:
-        found = self.peek() == token
-        self.position += found
-        return found
-
-    def elements(self, opening: bytes, closing: bytes) -> Iterator[None]:
-        """Yield at each element of a collection, for the caller to consume it."""
-        self.accept(opening)
-        if self.accept(closing):
-            return
-        yield
-        while self.accept(b","):
-            yield
-        if not self.accept(closing):
-            raise ValueError("expected a comma")
+    def skip(self) -> None:
+        self.position += 1
 
     def value(self, windows: tuple[int, ...] = WINDOWS) -> object:
         self.peek()
