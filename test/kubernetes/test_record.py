@@ -242,7 +242,7 @@ class Recording(unittest.TestCase):
     def test_a_hint_without_any_recording(self):
         for words in ["history"], ["undo", "5"], ["undelete", "cm/a"], ["history", "--dsn=port=1"]:
             with (
-                patch("psycopg.connect", side_effect=psycopg2.OperationalError("refused")),
+                patch("psycopg.connect", side_effect=psycopg.OperationalError("refused")),
                 patch("sys.argv", ["storectl", *words]),
                 patch("sys.stderr", io.StringIO()) as errors,
             ):

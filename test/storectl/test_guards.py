@@ -206,6 +206,7 @@ class Guards(unittest.TestCase):
 
     def test_announced_address_cannot_weaken_tls(self):
         with patch("psycopg.connect") as connect, patch.object(Session, "has_extension"):
+            connect().cursor().__enter__().nextset.return_value = None
             Session({"sslmode": "verify-full"}).to_address("host=b sslmode=disable")
         options = connect.call_args.kwargs
         self.assertEqual((options["host"], options["sslmode"]), ("b", "verify-full"))

@@ -149,7 +149,8 @@ verify.run = run
             from unittest.mock import patch
             from psycopg.sql import Literal
             from storectl.database import Session
-            with patch("psycopg.connect"):
+            with patch("psycopg.connect") as connect:
+                connect().cursor().__enter__().nextset.return_value = None
                 session = Session({}, bare=True)
             session.rows("SELECT length(%s)", secret)
             session.rows(Literal(secret))

@@ -1,4 +1,7 @@
-"""Reads the header and the end of a snapshot file.  src/state/snapshot/backup_file.h has the format."""
+"""Reads the header and the end of a snapshot file.
+
+src/state/snapshot/backup_file.h has the format.
+"""
 
 import hashlib
 import re

@@ -1,4 +1,7 @@
-"""Gives keys the versions and revisions that they had elsewhere; see src/state/keys/key_stamps.h."""
+"""Gives keys the versions and revisions that they had elsewhere.
+
+See src/state/keys/key_stamps.h.
+"""
 
 from collections.abc import Iterable
 from itertools import islice

@@ -1,8 +1,8 @@
 """Decides whether a cutover compacts the history, so that keys can keep their mod_revision.
 
 The history locates each state of a key by that number, so the source's numbers cannot exist beside
-the events of the mirror (src/state/keys/key_stamps.h).  Compaction discards the recent history of all
-keys and resources, so it is automatic only where that is just the mirror's last hour.
+the events of the mirror (src/state/keys/key_stamps.h).  Compaction discards the recent history of
+all keys and resources, so it is automatic only where that is just the mirror's last hour.
 """
 
 from storectl.errors import CommandError
