@@ -22,7 +22,7 @@ extern bool housekeeping_propose(Command *command, uint64 term);
 
 /*
  * Propose what the rows that SPI has just returned say, which are like those of
- * store_internal.garbage(); no session waits for the answers.  Returns false if there was no
+ * store_internal.find_garbage(); no session waits for the answers.  Returns false if there was no
  * space for all, or it would be too much at once.
  */
 extern bool housekeeping_propose_rows(void);

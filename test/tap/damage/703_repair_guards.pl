@@ -78,7 +78,7 @@ sql($learner, 'CREATE EXTENSION store');
 await($learner, 'SELECT store.barrier() > 0');
 my $token = sql($learner, 'SELECT cluster_id FROM store.status');
 sql($leader, "SELECT store_internal.raft_admit('learner', '@{[ $cluster->address($learner) ]}',"
-	  . " '$token', 4)");
+	  . " '$token', (SELECT protocol FROM store.status))");
 $learner->stop;
 set($one, 'store.auto_repair', 'on');
 keeps_data($one, 'repair_waiting', qr/learner \s "learner"/x, 'another member is catching up');
