@@ -122,7 +122,9 @@ is(outcome($reader->query($_)), 0, "after a Raft snapshot, an open session reads
   for 'EXECUTE p', $COUNT;
 is(outcome($writer->query(put('after'))), '42501', 'nor does it write');
 is(etcd($_), $DENIED, "an etcd client is refused: $_") for qw(put range);
-ok($listener->answer->{closed}, 'a listener is ended');
+sql($leader, put('later'));
+my $heard = $listener->answer;
+ok($heard->{closed} && !@{ $heard->{heard} }, 'a listener is ended before it hears more');
 
 miss_by_snapshot(sub { sql($leader, q{SELECT store.drop_role('shop')}) });
 ok($late->poll_query_until('postgres', q{SELECT count(*) = 0 FROM pg_roles WHERE rolname = 'shop'}),
