@@ -9,7 +9,7 @@ MODULE_big = store
 
 # Released scripts are checked in.  Those of the next release are built from sql/schema/.
 DATA_built = $(basename $(wildcard sql/*.sql.in))
-DATA = $(filter-out $(DATA_built),$(sort $(wildcard sql/*.sql)))
+DATA = $(filter-out $(DATA_built),$(sort $(wildcard sql/*.sql sql/migration/*.sql)))
 
 RAFT_OBJS = $(patsubst %.c,%.o,$(sort $(wildcard src/raft/*.c)))
 SERVER_OBJS = $(patsubst %.c,%.o,$(filter-out src/raft/% src/endpoint/%,\

@@ -48,7 +48,6 @@
 #include "storage/ipc.h"
 #include "storage/lwlock.h"
 #include "storage/shmem.h"
-#include "ipc/token_secret.h"
 #include "ipc/watchers.h"
 #include "workers/worker_start.h"
 
@@ -64,7 +63,7 @@ static const SharedMemory *const memory[] = {
 	&answer_data_memory, &read_index_memory, &applied_digests_memory, &watchers_memory,
 	&listeners_memory, &copy_memory, &end_session_memory, &incarnation_memory,
 	&reserved_connections_memory, &resolver_memory, &tid_cache_memory, &range_counts_memory,
-	&lease_clock_memory, &lease_sightings_memory, &token_secret_memory, &endpoint_memory,
+	&lease_clock_memory, &lease_sightings_memory, &endpoint_memory,
 	&recent_events_memory,
 	&recent_changes_memory, &callers_memory, &check_status_memory, &damage_log_memory,
 	&local_commits_memory, &logins_memory, &access_requests_memory, &bloat_memory

@@ -124,13 +124,6 @@ AS 'MODULE_PATHNAME', 'store_raft_lease';
 COMMENT ON FUNCTION store_internal.raft_lease IS
 	'the seconds that a lease has left, on the leader; null elsewhere';
 
-CREATE OR REPLACE FUNCTION store_internal.raft_secret()
-RETURNS text
-LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE
-AS 'MODULE_PATHNAME', 'store_raft_secret';
-COMMENT ON FUNCTION store_internal.raft_secret IS
-	'what signs the tokens of the etcd endpoint, on the leader; null elsewhere';
-
 CREATE OR REPLACE FUNCTION store_internal.raft_client_urls()
 RETURNS text
 LANGUAGE C VOLATILE STRICT PARALLEL UNSAFE

@@ -121,34 +121,6 @@ CREATE OR REPLACE FUNCTION store.watch
 	OUT kind text,
 	OUT namespace text,
 	OUT name text,
-	OUT object jsonb
-)
-RETURNS SETOF record
-LANGUAGE C VOLATILE PARALLEL UNSAFE
-AS 'MODULE_PATHNAME', 'store_watch';
-COMMENT ON FUNCTION store.watch IS
-	'changes after a resource version (0: the current state) for a comma-separated list of'
-	' kinds, followed by a BOOKMARK to resume from';
-
--- A function of its own, because more columns would break the callers of store.watch().
-CREATE OR REPLACE FUNCTION store.watch_events
-(
-	since bigint,
-	kind text DEFAULT NULL,
-	namespace text DEFAULT NULL,
-	api_version text DEFAULT NULL,
-	label_selector text DEFAULT NULL,
-	field_selector text DEFAULT NULL,
-	"limit" integer DEFAULT NULL,
-	timeout interval DEFAULT '0',
-	origin text DEFAULT NULL,
-	OUT type text,
-	OUT resource_version bigint,
-	OUT api_group text,
-	OUT version text,
-	OUT kind text,
-	OUT namespace text,
-	OUT name text,
 	OUT object jsonb,
 	OUT origin text,
 	OUT ordinal integer,
@@ -157,6 +129,6 @@ CREATE OR REPLACE FUNCTION store.watch_events
 RETURNS SETOF record
 LANGUAGE C VOLATILE PARALLEL UNSAFE
 AS 'MODULE_PATHNAME', 'store_watch';
-COMMENT ON FUNCTION store.watch_events IS
-	'store.watch(), with the origin of each change, its position in its transaction, and'
-	' whether it is the last of those returned';
+COMMENT ON FUNCTION store.watch IS
+	'changes after a resource version (0: the current state) for a comma-separated list of'
+	' kinds, followed by a BOOKMARK to resume from';

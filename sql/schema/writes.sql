@@ -62,37 +62,8 @@ CREATE OR REPLACE FUNCTION store.patch
 RETURNS store.result
 LANGUAGE C VOLATILE PARALLEL UNSAFE
 AS 'MODULE_PATHNAME', 'store_patch';
-COMMENT ON FUNCTION
-	store.patch(text, text, jsonb, text, text, text, bigint, text, text, boolean, interval, text) IS
+COMMENT ON FUNCTION store.patch IS
 	'patch an object; type is merge (RFC 7396), json (RFC 6902), strategic or apply';
-
--- Before release 0.1, the eleventh argument was the subresource; now it is the TTL.  An untyped
--- literal in that position resolves to this overload, which accepts both.
-CREATE OR REPLACE FUNCTION store.patch
-(
-	kind text,
-	name text,
-	patch jsonb,
-	namespace text,
-	api_version text,
-	type text,
-	expected bigint,
-	reason text,
-	field_manager text,
-	force boolean,
-	ttl_or_subresource text
-)
-RETURNS store.result
-LANGUAGE sql VOLATILE PARALLEL UNSAFE
-RETURN CASE WHEN ttl_or_subresource ~* '[0-9]|infinity'
-	THEN store.patch(kind, name, patch, namespace, api_version, type, expected, reason,
-		field_manager, force, ttl => ttl_or_subresource::interval)
-	ELSE store.patch(kind, name, patch, namespace, api_version, type, expected, reason,
-		field_manager, force, subresource => ttl_or_subresource) END;
-COMMENT ON FUNCTION
-	store.patch(text, text, jsonb, text, text, text, bigint, text, text, boolean, text) IS
-	'store.patch() with eleven positional arguments: the last is the TTL if it contains a digit,'
-	' otherwise the subresource';
 
 CREATE OR REPLACE FUNCTION store.apply
 (

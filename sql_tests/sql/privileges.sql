@@ -196,7 +196,6 @@ SELECT * FROM pg_temp.attempts('{default}', ARRAY[
 	$$SELECT store_internal.raft_copy(gen_random_uuid(), 1, 1)$$,
 	$$SELECT store_internal.raft_digest(1, 1)$$,
 	$$SELECT store_internal.raft_lease(1, 1, false)$$,
-	$$SELECT store_internal.raft_secret()$$,
 	$$SELECT store_internal.raft_probe()$$,
 	$$SELECT store_internal.raft_meet(gen_random_uuid(), 'a', '', '', 0)$$,
 	$$SELECT store_internal.raft_pledge('a', gen_random_uuid(), gen_random_uuid(), '')$$,
@@ -275,11 +274,11 @@ WHERE pronamespace::regnamespace::text ~ '^store'
 		'resign', 'take_lease', 'txn', 'update', 'wait_for', 'watch', 'raft_admit', 'raft_bytes',
 		'sees_prefix', 'check_mirror_gaps', 'decode', 'snapshot_with_history', 'raft_meet',
 		'raft_copy', 'raft_digest', 'raft_identity', 'raft_client_urls', 'raft_lease', 'field',
-		'raft_receive', 'raft_secret', 'raft_steer', 'raft_stream', 'raft_probe', 'raft_pledge',
+		'raft_receive', 'raft_steer', 'raft_stream', 'raft_probe', 'raft_pledge',
 		'raft_evict', 'export_access', 'snapshot', 'history_start', 'revision_at', 'objects_at',
 		'changes', 'quantity', 'revision_since', 'check_revision', 'transitions',
 		'changed_fields', 'history_floor', 'retention', 'retain', 'read_access', 'channel',
-		'watch_events', 'pending_resources', 'raft_stored', 'check_integrity',
+		'pending_resources', 'raft_stored', 'check_integrity',
 		'raft_approve_repair', 'lock_row', 'listen')
 ORDER BY 1;
 

@@ -28,7 +28,8 @@ FROM store.watch(:start);
 SELECT count(*) AS different FROM (
 	SELECT type, resource_version, api_group, version, kind, namespace, name, object
 	FROM store.events WHERE resource_version > :start
-	EXCEPT SELECT * FROM store.watch(:start)) AS missing;
+	EXCEPT SELECT type, resource_version, api_group, version, kind, namespace, name, object
+	FROM store.watch(:start)) AS missing;
 
 -- the bookmark is complete: from there on there is nothing, and it stays put
 SELECT resource_version AS "end" FROM store.watch(:start) WHERE type = 'BOOKMARK' \gset

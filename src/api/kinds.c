@@ -289,38 +289,6 @@ part_of(const ResourceKey *key)
 		key->namespace ? PART_RESOURCE : PART_CLUSTER_SCOPED;
 }
 
-static bool
-type_exists(const ResourceKey *key, int source)
-{
-	ListCell   *lc;
-
-	foreach(lc, find_types(key, part_of(key), source))
-	{
-		if (same_type(lfirst(lc), key))
-			return true;
-	}
-	return false;
-}
-
-bool
-kind_fall_back(ResourceKey *key, KindUse use, const char *origin)
-{
-	ResourceKey core = *key;
-
-	core.api_group = "";
-	core.version = "v1";
-	if (same_type(key, &core) || builtin_api_version(key->kind) == NULL || !may_read("resources"))
-		return false;
-	if (!type_exists(&core, TYPES) &&
-		!(use == KIND_READ_PAST && may_read("events") && type_exists(&core, PAST_TYPES)))
-		return false;
-	api_begin_read();
-	if (type_exists(key, objects_are_wanted(origin) ? OBJECT_TYPES : TYPES))
-		return false;
-	*key = core;
-	return true;
-}
-
 void
 kind_tell_others(const ResourceKey *key, const char *origin)
 {

@@ -35,13 +35,6 @@ extern void kind_key(const char *api_version, const char *kind, const char *name
 extern bool kind_is_known(const char *kind);
 
 /*
- * Before release 0.1, api_version defaulted to "v1" for every kind.  If a built-in kind has
- * this resource (without a name: any in the namespace) as "v1" and not in its own group, change
- * the key to "v1" and return true.  This costs a query, so call it after a miss if possible.
- */
-extern bool kind_fall_back(ResourceKey *key, KindUse use, const char *origin);
-
-/*
  * Say in a NOTICE of which other groups there is what a call without api_version has not
  * found: this resource, or, without a name, any of the kind in the namespace.
  */

@@ -15,15 +15,9 @@
 #include "access/genam.h"
 #include "access/htup_details.h"
 #include "access/table.h"
-#include "catalog/dependency.h"
 #include "catalog/namespace.h"
-#include "catalog/pg_depend.h"
 #include "catalog/pg_extension.h"
-#include "catalog/pg_language.h"
-#include "catalog/pg_proc.h"
 #include "commands/extension.h"
-#include "funcapi.h"
-#include "miscadmin.h"
 #include "utils/builtins.h"
 #include "utils/fmgroids.h"
 #include "utils/inval.h"
@@ -64,85 +58,18 @@ release_installed_name(void)
 	return release;
 }
 
-/*
- * Every build before release 0.1 also called itself 0.1.  Tell them apart by how many C
- * functions they declare, and with how many arguments in total.
- */
-static Release
-identify_by_functions(void)
-{
-	Relation	depends = table_open(DependRelationId, AccessShareLock);
-	int			n_functions = 0;
-	int			n_arguments = 0;
-	ScanKeyData keys[2];
-	SysScanDesc scan;
-	HeapTuple	tuple;
-
-	ScanKeyInit(&keys[0], Anum_pg_depend_refclassid, BTEqualStrategyNumber, F_OIDEQ,
-				ObjectIdGetDatum(ExtensionRelationId));
-	ScanKeyInit(&keys[1], Anum_pg_depend_refobjid, BTEqualStrategyNumber, F_OIDEQ,
-				ObjectIdGetDatum(get_extension_oid("store", true)));
-	scan = systable_beginscan(depends, DependReferenceIndexId, true, NULL, 2, keys);
-	while ((tuple = systable_getnext(scan)) != NULL)
-	{
-		Form_pg_depend member = (Form_pg_depend) GETSTRUCT(tuple);
-		HeapTuple	function;
-		Oid		   *types;
-		char	  **names;
-		char	   *modes;
-
-		if (member->classid != ProcedureRelationId || member->deptype != DEPENDENCY_EXTENSION)
-			continue;
-		function = SearchSysCache1(PROCOID, ObjectIdGetDatum(member->objid));
-		if (function == NULL)
-			continue;
-		if (((Form_pg_proc) GETSTRUCT(function))->prolang == ClanguageId)
-		{
-			n_functions++;
-			n_arguments += get_func_arg_info(function, &types, &names, &modes);
-		}
-		ReleaseSysCache(function);
-	}
-	systable_endscan(scan);
-	table_close(depends, AccessShareLock);
-
-	if (n_functions == 61 && n_arguments == 331)
-		return RELEASE_0_1;
-	return n_functions == 49 && n_arguments == 269 ? RELEASE_PREVIEW : RELEASE_UNKNOWN;
-}
-
 static Release
 identify_release(void)
 {
-	Release		counted = RELEASE_NONE;
+	char	   *name = release_installed_name();
 
-	for (;;)
-	{
-		char	   *name = release_installed_name();
-
-		if (name == NULL)
-			return RELEASE_NONE;
-		if (strcmp(name, "0.5") == 0)
-			return RELEASE_0_5;
-		if (strcmp(name, "0.4") == 0)
-			return RELEASE_0_4;
-		if (strcmp(name, "0.3") == 0)
-			return RELEASE_0_3;
-		if (strcmp(name, "0.2") == 0)
-			return RELEASE_0_2;
-		if (strcmp(name, "0.1") != 0)
-			return RELEASE_UNKNOWN;
-		if (counted != RELEASE_NONE)
-			return counted;
-
-		/* The installation script and pg_upgrade create the functions one at a time. */
-		if (IsBinaryUpgrade ||
-			(creating_extension && CurrentExtensionObject == get_extension_oid("store", true)))
-			return RELEASE_0_1;
-
-		/* Then read the name again, because an update may have committed meanwhile. */
-		counted = identify_by_functions();
-	}
+	if (name == NULL)
+		return RELEASE_NONE;
+	if (strcmp(name, "0.5") == 0)
+		return RELEASE_0_5;
+	if (strcmp(name, "0.4") == 0)
+		return RELEASE_0_4;
+	return strlen(name) == 3 && strcmp(name, "0.4") < 0 ? RELEASE_OLDER : RELEASE_UNKNOWN;
 }
 
 static void
@@ -214,14 +141,14 @@ release_unsupported(const char **hint)
 {
 	Release		release = release_installed();
 
-	if (release == RELEASE_PREVIEW)
+	if (release == RELEASE_OLDER)
 	{
-		*hint = "Run ALTER EXTENSION store UPDATE as a superuser on every member.";
-		return "the SQL objects of extension \"store\" predate release 0.1 and must be migrated";
+		*hint = MIGRATION_HINT;
+		return "the SQL objects of extension \"store\" predate release 0.4 and must be migrated";
 	}
 	if (release == RELEASE_UNKNOWN)
 	{
-		*hint = "Install the library that matches the SQL objects, and restart the server. To leave a development build, use its store.export().";
+		*hint = "Install the library that matches the SQL objects, and restart the server.";
 		return "the SQL objects of extension \"store\" are not supported by library version " STORE_RELEASE;
 	}
 	return NULL;

@@ -18,13 +18,14 @@ typedef enum Release
 {
 	RELEASE_NONE,				/* the extension does not exist */
 	RELEASE_UNKNOWN,			/* for example, newer than this library */
-	RELEASE_PREVIEW,			/* commit 8613497, which also calls itself 0.1 */
-	RELEASE_0_1,
-	RELEASE_0_2,
-	RELEASE_0_3,
+	RELEASE_OLDER,				/* its data must be migrated */
 	RELEASE_0_4,
 	RELEASE_0_5
 } Release;
+
+#define MIGRATION_HINT \
+	"Stop all members, install this release on each, start them, and run ALTER EXTENSION store" \
+	" UPDATE on each as a superuser."
 
 /*
  * Return the installed release.  Requires a transaction.  The result is cached, and

@@ -53,7 +53,7 @@ error_may_be_damage(int sqlstate)
 
 /*
  * Default and largest values of store.etcd_max_txn_ops and store.etcd_max_request_bytes.  The
- * defaults are etcd's, and the most that command version 1 allows.
+ * defaults are etcd's.
  */
 #define ETCD_DEFAULT_TXN_OPS	128
 #define ETCD_MAX_TXN_OPS		16384

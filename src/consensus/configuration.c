@@ -39,15 +39,7 @@ learn_addresses(const Membership *membership)
 uint8
 configuration_supported_version(void)
 {
-	Release		release = release_installed();
-
-	if (release >= RELEASE_0_5)
-		return COMMAND_VERSION;
-	if (release == RELEASE_0_4)
-		return 4;
-	if (release == RELEASE_0_3)
-		return 3;
-	return release == RELEASE_0_2 ? 2 : 1;
+	return release_installed() == RELEASE_0_4 ? OLDEST_COMMAND_VERSION : COMMAND_VERSION;
 }
 
 static void

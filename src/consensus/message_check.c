@@ -9,6 +9,7 @@
  */
 #include "consensus/message_check.h"
 
+#include "base/release.h"
 #include "ipc/raft_queue.h"
 #include "protocol/cluster_id.h"
 #include "protocol/jsonb_validate.h"
@@ -53,9 +54,9 @@ check_bodies(const Command *command)
 }
 
 /*
- * Check what is in the message.  Entries of a newer version are taken unread,
- * until we are upgraded; but as a leader we propose none that we could not
- * apply.
+ * Check what is in the message.  Entries of an unknown version are taken unread,
+ * and the apply worker stops at them; but as a leader we propose none that we
+ * could not apply.
  */
 static const char *
 check_content(const char *data, Size length)
@@ -72,7 +73,7 @@ check_content(const char *data, Size length)
 		if (entry->kind == ENTRY_COMMAND)
 		{
 			if (message.header.kind == MESSAGE_RAFT &&
-				command_version(entry->data, entry->length) > COMMAND_VERSION)
+				command_is_foreign(entry->data, entry->length))
 				continue;
 			problem = command_decode(entry->data, entry->length, &command);
 			if (problem == NULL)
@@ -106,6 +107,10 @@ check_parties(const MessageHeader *header, uint64 speaker, Refusal *refusal)
 		return refuse_stranger(header, refusal);
 	if (header->from == header->to)
 		return refuse(refusal, STAT_REFUSED_FORGED, "this node sends no messages to itself", NULL);
+	if (header->origin.understands < OLDEST_COMMAND_VERSION)
+		return refuse(refusal, STAT_REFUSED_MALFORMED,
+					  psprintf("member " UINT64_FORMAT " predates release 0.4, and must be migrated",
+							   header->from), MIGRATION_HINT);
 	if (speaker != 0 && header->from != speaker)
 		return refuse(refusal, STAT_REFUSED_FORGED,
 					  psprintf("this session may not send messages as member " UINT64_FORMAT,

@@ -236,8 +236,8 @@ on_user_checked(void *context, PGresult *result)
 		memcpy(call_answer(call, length), answer, length);
 		call_end(call, ETCD_OK, NULL);
 	}
-	else if (status == ETCD_PERMISSION_DENIED || status == ETCD_UNIMPLEMENTED)
-		login_as_role(login);	/* a member of release 0.1 lacks the method */
+	else if (status == ETCD_PERMISSION_DENIED)
+		login_as_role(login);
 	else
 		login_fail(login, status, error);
 	PQclear(result);

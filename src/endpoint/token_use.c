@@ -62,7 +62,6 @@ token_use_note(char *credentials)
 		 strncmp(credentials, ETCD_ACCEPTED_TOKEN_PREFIX, PREFIX_LENGTH) != 0))
 		return;
 
-	/* Tokens in the format of 0.1 cannot be renewed. */
 	text = credentials + PREFIX_LENGTH;
 	if (text[0] != ETCD_TOKEN_OF_ROLE && text[0] != ETCD_TOKEN_OF_USER)
 		return;

@@ -41,9 +41,6 @@
 static uint64_t current_round;
 static int64_t known_stamps[KNOWN_STAMPS];
 
-/* False for a server that still runs release 0.2, which lacks Endpoint/Reauthorize too. */
-static bool server_has_stamps;
-
 static void on_checked(void *context, PGresult *result);
 
 void
@@ -51,9 +48,6 @@ access_note_stamp(const PGresult *changes, int row, int column)
 {
 	int64_t		stamp = result_bigint(changes, row, column);
 
-	server_has_stamps = !PQgetisnull(changes, row, column);
-	if (!server_has_stamps)
-		return;
 	for (int i = 0; i < KNOWN_STAMPS; i++)
 		if (known_stamps[i] == stamp)
 			return;
@@ -122,7 +116,7 @@ static void
 begin_check(WatchStream *stream, int place)
 {
 	AccessPass *pass = &stream->pass;
-	int			limit = server_has_stamps ? CHECK_WATCHERS : 1;
+	int			limit = CHECK_WATCHERS;
 	Buffer		request = {0};
 
 	pass->asked = authorization_now();
@@ -137,8 +131,7 @@ begin_check(WatchStream *stream, int place)
 		watcher->check_position = n + 1;
 		pass->last_id = watcher->id;
 	}
-	pass->query = service_query(SHARES_SNAPSHOT, stream->call->role,
-								server_has_stamps ? "Endpoint/Reauthorize" : "Watch/Watch",
+	pass->query = service_query(SHARES_SNAPSHOT, stream->call->role, "Endpoint/Reauthorize",
 								request.data, request.length, on_checked, stream);
 	buffer_free(&request);
 }

@@ -99,9 +99,3 @@ check_status_complete(int64 duration_ms)
 	SpinLockRelease(&shared->mutex);
 	record_file_write(RECORD_FILE, &record, sizeof(record));
 }
-
-bool
-check_status_is_proven(void)
-{
-	return check_status_record().completed_at != 0;
-}

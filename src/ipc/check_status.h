@@ -31,7 +31,6 @@ typedef struct CheckSchedule
 {
 	bool		is_running;		/* a pass has begun and not ended */
 	bool		is_urgent;		/* that pass was requested, and is not paced */
-	bool		has_old_gap;	/* that pass has found one; see check_status_is_proven() */
 	CheckPosition position;
 	uint64		begun_ms;		/* of the latest pass; 0: none since the server started */
 	uint64		rested_ms;		/* when all work so far is made up for by rest */
@@ -58,11 +57,5 @@ extern void check_status_take_request(void);
 
 extern CheckRecord check_status_record(void);
 extern void check_status_complete(int64 duration_ms);
-
-/*
- * Tell whether the tables on this server have ever passed a check.  Until then, the history may
- * have been corrupted by release 0.3, on all members alike, so that must not stop any of them.
- */
-extern bool check_status_is_proven(void);
 
 #endif							/* STORE_CHECK_STATUS_H */

@@ -391,7 +391,8 @@ status_set_version(uint8 version)
 {
 	bool		known = status_version() != 0;
 
-	pg_atomic_write_u32(&progress->version, version);
+	/* A new member can pass older memberships while it catches up. */
+	pg_atomic_write_u32(&progress->version, Max(version, OLDEST_COMMAND_VERSION));
 	if (!known)
 		ConditionVariableBroadcast(&shared->version_known);
 }

@@ -49,7 +49,6 @@ enum
 	PROBLEM_MEMBER_CHECK,		/* all findings of api/membership/member_check.c */
 	PROBLEM_FORK,				/* members whose log has forked; api/membership/rivals.c */
 	PROBLEM_DAMAGE,				/* valid only while damage is reported; see damage.h */
-	PROBLEM_OLD_HISTORY,		/* see check_status_is_proven(); check worker */
 	PROBLEM_REPAIR,				/* what a repair does or waits for; api/membership/repair.c */
 	N_PROBLEMS
 };

@@ -93,20 +93,6 @@ kind_of_resource(Bytes resource, KubernetesClaims *claims)
 	return claims->kind.length > 0;
 }
 
-/* Read the key of an encrypted value: .../RESOURCE/[NAMESPACE/]NAME. */
-void
-kubernetes_key_parse_v1(Bytes key, KubernetesClaims *claims)
-{
-	Bytes		resource;
-
-	if (!take_part(&key, &claims->name, NULL) || !take_part(&key, &resource, NULL) ||
-		kind_of_resource(resource, claims))
-		return;
-	claims->namespace = resource;
-	if (take_part(&key, &resource, NULL))
-		(void) kind_of_resource(resource, claims);
-}
-
 /*
  * Take the resource off what is before the names in a key.  API servers keep their own
  * kinds in PREFIX/RESOURCE, those of extensions in PREFIX/GROUP/RESOURCE, and Services

@@ -34,9 +34,6 @@
  */
 extern bool kubernetes_key_parse(Bytes key, KubernetesClaims *claims, Bytes *prefix);
 
-/* The rules of command version 1, which mistake some namespaces for resources. */
-extern void kubernetes_key_parse_v1(Bytes key, KubernetesClaims *claims);
-
 /* Find the prefix of an object's key; false if the key does not fit the object. */
 extern bool kubernetes_key_prefix(Bytes key, Bytes group, const KubernetesClaims *claims,
 								  Bytes *prefix);

@@ -354,7 +354,7 @@ is_uuid(Bytes text, pg_uuid_t *uuid)
 }
 
 bool
-kubernetes_identify(Bytes key, Bytes value, int rules, KubernetesIdentity *identity)
+kubernetes_identify(Bytes key, Bytes value, KubernetesIdentity *identity)
 {
 	KubernetesClaims claims = {0};
 	Bytes		group = {"", 0};
@@ -365,11 +365,9 @@ kubernetes_identify(Bytes key, Bytes value, int rules, KubernetesIdentity *ident
 
 	if (HAS_PREFIX(value, protobuf_prefix))
 		kubernetes_read_claims(without_prefix(value), &claims);
-	else if (HAS_PREFIX(value, encrypted_prefix) && rules < 2)
-		kubernetes_key_parse_v1(key, &claims);
 	else if (HAS_PREFIX(value, encrypted_prefix))
 		is_by_key = true;
-	else if (HAS_PREFIX(value, cbor_prefix) && rules >= 2)
+	else if (HAS_PREFIX(value, cbor_prefix))
 	{
 		Bytes		json = kubernetes_cbor_to_json(value);
 
@@ -378,7 +376,7 @@ kubernetes_identify(Bytes key, Bytes value, int rules, KubernetesIdentity *ident
 	}
 	else if (value.length > 0 && value.data[0] == '{')
 		read_json(value, &claims);
-	if (is_by_key && !(rules >= 3 && kubernetes_key_parse_workspace(key, &claims, &origin)) &&
+	if (is_by_key && !kubernetes_key_parse_workspace(key, &claims, &origin) &&
 		!kubernetes_key_parse(key, &claims, &origin))
 		return false;
 	if (claims.api_version.length == 0 || claims.kind.length == 0 || claims.name.length == 0)
@@ -398,7 +396,7 @@ kubernetes_identify(Bytes key, Bytes value, int rules, KubernetesIdentity *ident
 	}
 	if (group.length > MAX_GROUP || version.length > MAX_KIND || claims.kind.length > MAX_KIND ||
 		jsonb_text(key).data != key.data ||
-		(!is_by_key && !(rules >= 3 && kubernetes_key_workspace(key, group, &claims, &origin)) &&
+		(!is_by_key && !kubernetes_key_workspace(key, group, &claims, &origin) &&
 		 !kubernetes_key_prefix(key, group, &claims, &origin)))
 		return false;
 

@@ -38,11 +38,11 @@ typedef struct KubernetesIdentity
 /*
  * Tell whether a value is an object of an API server, and which.  Its name and namespace are
  * the last parts of the key then.  An encrypted value is identified by its key alone; see
- * kubernetes_key.h.  "rules" is a command version.
+ * kubernetes_key.h.
  *
  * Part of the rules that all members share: to change the answer is to change COMMAND_VERSION.
  */
-extern bool kubernetes_identify(Bytes key, Bytes value, int rules, KubernetesIdentity *identity);
+extern bool kubernetes_identify(Bytes key, Bytes value, KubernetesIdentity *identity);
 
 /*
  * Show a value as the API server would.  With the key that kubernetes_identify() found,

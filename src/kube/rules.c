@@ -286,8 +286,7 @@ check_identity(const Command *command, Jsonb *object, Outcome *outcome)
 		return false;
 	}
 
-	if (!key_equals(&key, &command->key) ||
-		(command->version < 2 && kind_needs_definition(key.kind)))
+	if (!key_equals(&key, &command->key))
 	{
 		refuse(outcome, ERRCODE_INVALID_PARAMETER_VALUE,
 			   psprintf("the identity of %s cannot change", key_display(&command->key)),
@@ -423,8 +422,7 @@ insert_object(const Command *command, Jsonb *object, int64 index, int32 ordinal,
 	OpenObject	open;
 
 	/* with the time, an index reused after a disk rollback cannot repeat a restored uid */
-	mint_uid(cluster_id, index, ordinal, command->version >= 2 ? &command->time : NULL,
-			 &after->uid);
+	mint_uid(cluster_id, index, ordinal, command->time, &after->uid);
 	after->create_revision = index;
 	after->resource_version = index;
 	after->generation = command->admitted == ADMITTED_RESTORED ? object_generation(object) : 1;
@@ -547,9 +545,9 @@ limit_growth(const Command *command, const StoredObject *current, Outcome *outco
 
 /* Tell whether the rules for kinds with a CustomResourceDefinition apply. */
 static bool
-has_definition(const Command *command, Jsonb *schema)
+has_definition(Jsonb *schema)
 {
-	return command->version >= 2 && schema != NULL &&
+	return schema != NULL &&
 		member_value(member_object(&schema->root, "spec"), "definition", &(JsonbValue) {0});
 }
 
@@ -578,7 +576,7 @@ delete_object(const Command *command, const StoredObject *current, Jsonb *schema
 		time_text(command->time, open.time);
 		fields_set_string(&open.metadata, "deletionTimestamp", open.time);
 		set_expiry(command, true, after);
-		if (has_definition(command, schema))
+		if (has_definition(schema))
 			stamp_generation(&open, ++after->generation);
 		outcome->op = OUTCOME_DELETION_PENDING;
 		outcome->event = EVENT_MODIFIED;
@@ -657,7 +655,7 @@ bool
 rules_schema_key(const Command *command, const StoredObject *current, ResourceKey *key)
 {
 	return (command->patch_type == PATCH_STRATEGIC ||
-			(command->version >= 2 && may_defer_deletion(command, current)) ||
+			may_defer_deletion(command, current) ||
 			(command->body != NULL && changes_owners(command, current))) &&
 		schema_key(&command->key, key);
 }
@@ -680,7 +678,7 @@ own_fields(const Command *command, const StoredObject *current, Jsonb *object,
 
 	time_text(command->time, time);
 	(void) schema_open(&command->key, registered, &schema);
-	schema.fills_defaults = has_definition(command, registered);
+	schema.fills_defaults = has_definition(registered);
 	schema.client_side = command->client_side;
 	if (command->patch_type == PATCH_APPLY)
 		return apply_patch(current ? current->object : NULL, object, &writer, error);

@@ -37,13 +37,12 @@ uuid_text(const pg_uuid_t *uuid, char *text)
  * to such ways.
  */
 void
-mint_uid(const pg_uuid_t *cluster_id, int64 index, int32 ordinal, const TimestampTz *time,
-		 pg_uuid_t *uid)
+mint_uid(const pg_uuid_t *cluster_id, int64 index, int32 ordinal, TimestampTz time, pg_uuid_t *uid)
 {
 	pg_cryptohash_ctx *hash = pg_cryptohash_create(PG_SHA256);
 	uint64		index_bytes = pg_hton64((uint64) index);
 	uint32		ordinal_bytes = pg_hton32((uint32) ordinal);
-	uint64		time_bytes = pg_hton64(time ? (uint64) *time : 0);
+	uint64		time_bytes = pg_hton64((uint64) time);
 	uint8		digest[PG_SHA256_DIGEST_LENGTH];
 
 	if (hash == NULL)
@@ -54,7 +53,7 @@ mint_uid(const pg_uuid_t *cluster_id, int64 index, int32 ordinal, const Timestam
 		pg_cryptohash_update(hash, cluster_id->data, UUID_LEN) < 0 ||
 		pg_cryptohash_update(hash, (uint8 *) &index_bytes, sizeof(index_bytes)) < 0 ||
 		pg_cryptohash_update(hash, (uint8 *) &ordinal_bytes, sizeof(ordinal_bytes)) < 0 ||
-		(time && pg_cryptohash_update(hash, (uint8 *) &time_bytes, sizeof(time_bytes)) < 0) ||
+		pg_cryptohash_update(hash, (uint8 *) &time_bytes, sizeof(time_bytes)) < 0 ||
 		pg_cryptohash_final(hash, digest, sizeof(digest)) < 0)
 		elog(ERROR, "could not compute SHA-256: %s", pg_cryptohash_error(hash));
 	pg_cryptohash_free(hash);

@@ -20,9 +20,9 @@
 /* Write it in lower case, into a buffer of UUID_TEXT_SIZE. */
 extern void uuid_text(const pg_uuid_t *uuid, char *text);
 
-/* Make the uid of a new object: derived, so that all members mint the same; time may be NULL. */
+/* Make the uid of a new object: derived, so that all members mint the same. */
 extern void mint_uid(const pg_uuid_t *cluster_id, int64 index, int32 ordinal,
-					 const TimestampTz *time, pg_uuid_t *uid);
+					 TimestampTz time, pg_uuid_t *uid);
 
 /*
  * Write a time as RFC 3339 in UTC, to the second, whatever the session's TimeZone; into

@@ -9,6 +9,7 @@
  */
 #include "membership/founding.h"
 
+#include "migration/migration.h"
 #include "access/xact.h"
 #include "base/clock.h"
 #include "executor/spi.h"
@@ -304,6 +305,8 @@ load_snapshot(RaftState *next)
 		if (origin.has_cluster_id)
 			next->cluster_id = cluster_id_draw(&origin.cluster_id, GetCurrentTimestamp());
 		CommandCounterIncrement();
+		if (origin.history.last != 0)
+			migration_convert_history(origin.history.start.floor);
 	}
 	PG_CATCH();
 	{

@@ -69,7 +69,6 @@ typedef struct CommandHeader
 	uint16		manager_length; /* without the NUL */
 	uint16		subresource_length;
 
-	/* 0 in version 1 */
 	uint16		admitted;
 	uint16		max_size_kb;
 } CommandHeader;
@@ -78,22 +77,6 @@ StaticAssertDecl(sizeof(CommandHeader) == 88, "CommandHeader must not be padded"
 
 /* What every version begins with; the request id is in it. */
 #define REQUEST_END	offsetof(CommandHeader, time)
-
-/*
- * The version that brought each operation.  (test/upgrade makes a later release by
- * another number here.)
- */
-static const uint8 op_versions[] = {
-	[COMMAND_CREATE] = 1,
-	[COMMAND_PUT] = 1,
-	[COMMAND_UPDATE] = 1,
-	[COMMAND_PATCH] = 1,
-	[COMMAND_DELETE] = 1,
-	[COMMAND_TXN] = 1,
-	[COMMAND_COMPACT] = 1,
-	[COMMAND_COMPARE] = 1,
-	[COMMAND_KEYS] = 1
-};
 
 /* How a part of a transaction begins; the command follows, padded with zeros. */
 typedef struct PartHeader
@@ -130,7 +113,7 @@ static const char *
 check_manager(const CommandHeader *header)
 {
 	bool		applies = (header->patch_type == PATCH_APPLY);
-	bool		compares_key = (header->op == COMMAND_COMPARE && header->version >= 3);
+	bool		compares_key = (header->op == COMMAND_COMPARE);
 
 	if (applies ? header->manager_length == 0 : (header->flags & COMMAND_FORCE) != 0)
 		return "unexpected force, or no manager, in command";
@@ -149,29 +132,26 @@ check_shape(const CommandHeader *header)
 	int			op = header->op;
 	uint16		flags = header->flags;
 
-	if (op < COMMAND_CREATE || op >= lengthof(op_versions) || op_versions[op] > header->version)
+	if (op < COMMAND_CREATE || op > COMMAND_KEYS)
 		return "unknown operation in command";
 	if (op == COMMAND_PATCH ?
 		header->patch_type < PATCH_MERGE || header->patch_type > PATCH_APPLY :
 		header->patch_type != PATCH_NONE)
 		return "unknown patch type in command";
-	if (header->reason > (header->version >= 2 ? REASON_IMPORT : REASON_SCHEDULER))
+	if (header->reason > REASON_IMPORT)
 		return "unknown reason in command";
-	if (header->version >= 2 && has_body(op) ? header->admitted > ADMITTED_RESTORED :
+	if (has_body(op) ? header->admitted > ADMITTED_RESTORED :
 		header->admitted != ADMITTED_NO || header->max_size_kb != 0)
 		return "unexpected admission in command";
 	if ((header->body_length != 0) != (has_body(op) || op == COMMAND_TXN || op == COMMAND_KEYS))
 		return "command without a body, or with a body too much";
 
-	if (header->version >= 4)
-		flags &= ~COMMAND_HAS_GENERATION;
+	flags &= ~COMMAND_HAS_GENERATION;
 	if (flags & ~COMMAND_FLAGS)
 		return "unknown flags in command";
-	if (!has_key(op) && flags != 0 &&
-		!(op == COMMAND_KEYS && header->version >= 3 && flags == COMMAND_HAS_EXPECTED))
+	if (!has_key(op) && flags != 0 && !(op == COMMAND_KEYS && flags == COMMAND_HAS_EXPECTED))
 		return "unexpected flags in command";
-	if ((op == COMMAND_PATCH || op == COMMAND_DELETE) && header->version >= 3 &&
-		(flags & COMMAND_HAS_EXPECTED) != 0)
+	if ((op == COMMAND_PATCH || op == COMMAND_DELETE) && (flags & COMMAND_HAS_EXPECTED) != 0)
 		flags &= ~COMMAND_MUST_EXIST;
 	if (op == COMMAND_COMPARE ?
 		(flags & wants) == 0 || (flags & wants & ((flags & wants) - 1)) != 0 :
@@ -190,11 +170,10 @@ check_shape(const CommandHeader *header)
 }
 
 static const char *
-check_key(const ResourceKey *key, int op, int version)
+check_key(const ResourceKey *key, int op)
 {
 	const char *const parts[] = KEY_STRINGS(key);
-	bool		names_kind = op == COMMAND_COMPACT && version >= PURGE_KIND_VERSION &&
-		key->kind[0] != '\0';
+	bool		names_kind = op == COMMAND_COMPACT && key->kind[0] != '\0';
 
 	for (int i = 0; i < KEY_PARTS; i++)
 	{
@@ -272,7 +251,7 @@ make_header(const Command *command, CommandHeader *header)
 		header->argument = command->revision;
 	if (command->op == COMMAND_KEYS)
 		header->argument = command->key_method;
-	if (command->version >= 2 && has_body(command->op))
+	if (has_body(command->op))
 	{
 		header->admitted = command->admitted;
 		header->max_size_kb = command->max_size_kb;
@@ -291,15 +270,12 @@ make_header(const Command *command, CommandHeader *header)
 		header->body_length = command->parts.length + sizeof(uint32) * 4;
 }
 
-uint8
-command_needs(const Command *command)
+bool
+command_is_foreign(const char *data, Size length)
 {
-	if ((command->op == COMMAND_KEYS && command->has_expected) ||
-		(command->op == COMMAND_COMPARE && command->manager != NULL))
-		return 3;
-	if (command->op != COMMAND_COMPARE && command->existence != EXISTENCE_ANY)
-		return 3;
-	return op_versions[command->op];
+	uint8		version = command_version(data, length);
+
+	return version != 0 && (version < OLDEST_COMMAND_VERSION || version > COMMAND_VERSION);
 }
 
 /* Pad to a fixed alignment, relative to where the command starts. */
@@ -318,7 +294,7 @@ command_encode(StringInfo buf, const Command *command)
 	const char *problem = NULL;
 	int			start = buf->len;
 
-	if (command->version == 0 || command->version > COMMAND_VERSION)
+	if (command->version < OLDEST_COMMAND_VERSION || command->version > COMMAND_VERSION)
 		problem = "unknown version of command";
 	if (problem == NULL)
 	{
@@ -326,7 +302,7 @@ command_encode(StringInfo buf, const Command *command)
 		problem = check_shape(&header);
 	}
 	if (problem == NULL)
-		problem = check_key(&command->key, command->op, command->version);
+		problem = check_key(&command->key, command->op);
 	if (problem == NULL && command->manager)
 		problem = check_text(command->manager);
 	if (problem == NULL && command->subresource)
@@ -464,9 +440,7 @@ check_part(const Command *txn, const Command *part, uint32 number)
 
 	if (part->version != txn->version)
 		return "part of another version than its transaction";
-	if (is_compare != (number < txn->parts.n_compares) ||
-		(!is_compare && !has_key(part->op)) ||
-		(part->op == COMMAND_UPDATE && txn->version < TXN_UPDATE_VERSION))
+	if (is_compare != (number < txn->parts.n_compares) || (!is_compare && !has_key(part->op)))
 		return "unexpected operation in transaction";
 	if (part->reason != 0 || part->time != 0 || part->access_generation != 0 ||
 		part->request.origin != 0 || part->request.sequence != 0 || part->request.slot != 0)
@@ -484,7 +458,6 @@ take_parts(const char *data, const char *position, const char *end,
 	TxnParts   *parts = &txn->parts;
 	uint32		counts[4];
 	uint64		n_parts;
-	bool		is_large = txn->version >= LARGE_TXN_VERSION;
 	const char *problem = take_padding(data, &position, end, MAXIMUM_ALIGNOF);
 
 	if (problem)
@@ -499,8 +472,7 @@ take_parts(const char *data, const char *position, const char *end,
 	parts->length = end - position;
 	parts->data = position;
 	n_parts = (uint64) counts[0] + counts[1] + counts[2];
-	if (n_parts > (is_large ? LARGE_TXN_MAX_PARTS : TXN_MAX_PARTS) ||
-		parts_length > (is_large ? LARGE_TXN_MAX_BYTES : TXN_MAX_BYTES) || counts[3] != 0)
+	if (n_parts > LARGE_TXN_MAX_PARTS || parts_length > LARGE_TXN_MAX_BYTES || counts[3] != 0)
 		return "transaction is too large";
 
 	for (uint32 i = 0; i < n_parts; i++)
@@ -643,8 +615,8 @@ decode(const char *data, Size length, Command *command)
 	/* the version first, because the rest may mean something else in another */
 	if (version > COMMAND_VERSION)
 		return "command is of a newer version than this server understands";
-	if (version == 0)
-		return "command has no version";
+	if (version < OLDEST_COMMAND_VERSION)
+		return "command is of an older version than this server understands";
 	if (length < sizeof(header))
 		return "command is too short";
 	problem = take_header(data, length, &header);
@@ -676,7 +648,7 @@ decode(const char *data, Size length, Command *command)
 		command->key.namespace = parts[KEY_NAMESPACE];
 	command->key.name = parts[KEY_NAME];
 
-	problem = check_key(&command->key, command->op, command->version);
+	problem = check_key(&command->key, command->op);
 	if (problem == NULL)
 		problem = take_manager(&header, &position, end, command);
 	if (problem)

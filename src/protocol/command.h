@@ -12,17 +12,16 @@
  * endianness, which the message header checks), the strings of the key, each
  * with its terminating NUL, padding to 4 bytes, and the jsonb datum with its
  * varlena header last, so that a decoded command points into the bytes and
- * copies nothing.  Since version 4, an access generation can follow.
+ * copies nothing.  An access generation can follow.
  *
  * A transaction (COMMAND_TXN) holds commands in place of the jsonb: compares,
  * and the operations of its two branches, each encoded like any other.
  *
  * Each command carries the version of the rules by which its proposer wanted it
  * applied: the one that the whole cluster understands (membership_change.h), so
- * a member that was not upgraded yet meets nothing that it cannot apply.  Bytes
- * of an older version are applied by its rules, so that a log replays to the
- * same state whatever the server that reads it; those of a newer one are not
- * decoded at all.  Version n is that of release 0.n.
+ * a member that was not upgraded yet meets nothing that it cannot apply.  Version n
+ * is that of release 0.n.  This server has the rules of its own version and of
+ * the previous one, and decodes no other.
  *
  * Pure: no I/O, no clock.
  *
@@ -45,13 +44,9 @@ typedef enum EntryKind
 	ENTRY_MEMBERSHIP = 2		/* see member_list.h */
 } EntryKind;
 
-/*
- * The newest version of the rules that this server knows. test/upgrade builds a
- * later release by giving a higher one to the compiler.
- */
-#ifndef COMMAND_VERSION
-#define COMMAND_VERSION 5
-#endif
+/* The newest and the oldest version of the rules that this server knows. */
+#define COMMAND_VERSION			5
+#define OLDEST_COMMAND_VERSION	4
 
 typedef enum CommandOp
 {
@@ -83,7 +78,7 @@ typedef enum Reason
 	REASON_GARBAGE_COLLECTOR = 2,
 	REASON_ADMISSION = 3,
 	REASON_SCHEDULER = 4,
-	REASON_IMPORT = 5			/* since version 2 */
+	REASON_IMPORT = 5
 } Reason;
 
 /*
@@ -152,20 +147,13 @@ typedef struct TxnParts
 	const char *data;			/* MAXALIGNed; see txn_append() */
 } TxnParts;
 
-/* Limits of a transaction; part of the rules, so they change with the version. */
+/* Limits of store.txn(). */
 #define TXN_MAX_PARTS	1024
 #define TXN_MAX_BYTES	(STORE_MAX_OBJECT_KB * 1024)
 
-/* The same since version 4.  Only store.writable_resources makes use of them. */
-#define LARGE_TXN_VERSION	4
+/* Limits of store.writable_resources and of the log.  They are part of the rules. */
 #define LARGE_TXN_MAX_PARTS	16384
 #define LARGE_TXN_MAX_BYTES	ETCD_LARGEST_REQUEST
-
-/* Since this version, an operation can be an update.  It is the only way to just clear a TTL. */
-#define TXN_UPDATE_VERSION	4
-
-/* From this version on, a COMPACT can name a kind, and an origin as key.name; see retention.h. */
-#define PURGE_KIND_VERSION	4
 
 typedef struct Command
 {
@@ -177,31 +165,31 @@ typedef struct Command
 	TimestampTz time;			/* of the proposer */
 	ResourceKey key;
 	bool		has_expected;
-	int64		expected;		/* resourceVersion the caller saw; KEYS, since
-								 * version 3: auth_generation() */
+	int64		expected;		/* resourceVersion the caller saw; KEYS: auth_generation() */
 	bool		has_uid;
 	pg_uuid_t	uid;			/* uid the caller saw */
 	bool		has_ttl;
 	int64		ttl;			/* microseconds after time; > 0 */
-	Admitted	admitted;		/* not encoded in version 1 */
-	uint16		max_size_kb;	/* the object may not grow beyond it; 0: no limit;
-								 * not encoded in version 1 */
-	Existence	existence;		/* COMPARE; since version 3 also PATCH and
-								 * DELETE: a missing object fails "expected" */
+	Admitted	admitted;
+	uint16		max_size_kb;	/* the object may not grow beyond it; 0: no limit */
+	Existence	existence;		/* COMPARE; PATCH and DELETE: a missing object
+								 * fails "expected" */
 	const char *manager;		/* who owns the fields that are written; NULL
-								 * if none is given.  COMPARE, since version 3:
-								 * the etcd key of an API server's object */
+								 * if none is given.  COMPARE: the etcd key of
+								 * an API server's object */
 	const char *subresource;	/* through which it writes; NULL: none */
 	bool		force;			/* PATCH_APPLY: take what others own */
 	bool		client_side;	/* PATCH_APPLY, never encoded: see Schema */
 	Propagation propagation;	/* DELETE */
-	int64		revision;		/* COMPACT: the floor to be; >= 0 */
+	int64		revision;		/* COMPACT: the floor to be; >= 0.  The key can
+								 * have a kind, and an origin as its name; see
+								 * retention.h */
 	int64		key_method;		/* KEYS: which request it is */
 	Bytes		key_request;	/* KEYS: its protobuf message */
 	Jsonb	   *body;			/* object or patch; NULL for the others */
 	TxnParts	parts;			/* TXN */
-	int64		access_generation;	/* that authorized it (state/access/access_store.h), since
-									 * version 4; 0: it depends on none */
+	int64		access_generation;	/* that authorized it (state/access/access_store.h);
+									 * 0: it depends on none */
 } Command;
 
 /* Append the encoded command to buf. */
@@ -214,11 +202,8 @@ extern void command_encode(StringInfo buf, const Command *command);
  */
 extern uint8 command_version(const char *data, Size length);
 
-/*
- * Return the lowest version in which this can be said, not counting the parts
- * of a transaction; each of them has to be asked for.
- */
-extern uint8 command_needs(const Command *command);
+/* Tell whether it is a command of a version whose rules this server lacks. */
+extern bool command_is_foreign(const char *data, Size length);
 
 /*
  * Decode; the result points into data, which must be MAXALIGNed and outlive

@@ -29,7 +29,6 @@
 
 /* Leases of one role, of which etcd has no limit either: none can fill the tables. */
 #define ETCD_MAX_LEASES		200000
-#define ETCD_MAX_LEASES_V1	10000	/* in command version 1 */
 
 /* Why a request is refused: etcd's own words, by which its clients know it. */
 typedef struct EtcdError

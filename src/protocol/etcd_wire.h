@@ -105,14 +105,14 @@ typedef enum EtcdCode
 /*
  * As max_bytes of store_internal.etcd_changes(): start at this event of the first revision, and
  * split very large revisions.  The last row of a part has the next event's ordinal in "kv", as a
- * big-endian integer.  (No argument was added, so that it works with the SQL objects of 0.1.)
+ * big-endian integer.
  */
 #define ETCD_CHANGES_FROM(ordinal)	(-1 - (ordinal))
 
 /*
  * With such a max_bytes, the last row also has an access stamp in "prev_kv": 8 bytes, taken after
  * the events were read.  If two stamps are equal, no client lost a permission between them.
- * Stamps of different sessions always differ.  Release 0.2 sends none.
+ * Stamps of different sessions always differ.
  *
  * A call for all keys with a timeout gets a large deletion as one row, in a result of its own:
  * "deleted" is null, and "kv" and "prev_kv" have the lowest and the highest key.
@@ -186,7 +186,7 @@ enum
 
 	PB_REAUTHORIZE_DENIED = 2,
 
-	/* In the answer to Watch/Watch, which no client sees.  Release 0.2 sends none. */
+	/* In the answer to Watch/Watch, which no client sees. */
 	PB_WATCH_UNCOMPACTED = 3,	/* the first revision above the compaction revision */
 	PB_WATCH_HISTORY_START = 4, /* for this client, the history is compacted up to here */
 

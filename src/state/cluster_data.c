@@ -31,12 +31,6 @@
 #define IS_HISTORY \
 	"(pg_catalog.starts_with(section, '" HISTORY_PREFIX "') OR section = '" KEYS_SECTION "')"
 
-bool
-cluster_data_exists(void)
-{
-	return release_installed() >= RELEASE_0_2;
-}
-
 /* Visit the records whose primary key begins with the given columns. */
 static void
 scan_records(Snapshot snapshot, const Datum *key, int n_columns, ClusterDataVisitor visit,
@@ -49,8 +43,6 @@ scan_records(Snapshot snapshot, const Datum *key, int n_columns, ClusterDataVisi
 	TupleTableSlot *slot;
 	IndexScanDesc scan;
 
-	if (!cluster_data_exists())
-		return;
 	table = table_open_existing(table_oid("cluster_data"), AccessShareLock);
 	index = index_open(table_primary_key(table), AccessShareLock);
 	slot = table_slot_create(table, NULL);
@@ -163,9 +155,8 @@ cluster_data_delete(const char *section, Bytes name)
 bool
 cluster_data_has_user_data(void)
 {
-	return cluster_data_exists() &&
-		table_query_number("SELECT 1::pg_catalog.int8 FROM store.cluster_data WHERE "
-						   IS_USER_DATA " LIMIT 1") != 0;
+	return table_query_number("SELECT 1::pg_catalog.int8 FROM store.cluster_data WHERE "
+							  IS_USER_DATA " LIMIT 1") != 0;
 }
 
 bool
@@ -178,8 +169,6 @@ cluster_data_is_history(const char *section)
 void
 cluster_data_forget_cluster(bool keep_history, bool keep_access)
 {
-	if (!cluster_data_exists())
-		return;
 	SPI_connect();
 	if (SPI_execute(psprintf("DELETE FROM store.cluster_data WHERE NOT " IS_USER_DATA
 							 " AND NOT %s AND NOT %s", keep_history ? IS_HISTORY : "false",
@@ -194,6 +183,5 @@ cluster_data_forget_cluster(bool keep_history, bool keep_access)
 void
 cluster_data_invalidate(void)
 {
-	if (cluster_data_exists())
-		CacheInvalidateRelcacheByRelid(table_oid("cluster_data"));
+	CacheInvalidateRelcacheByRelid(table_oid("cluster_data"));
 }

@@ -5,10 +5,9 @@
  *
  * store.cluster_data holds small records such as etcd users and alarms, by section
  * and name.  They are part of the state digest and of Raft snapshots, and have no
- * history or revision.  Only commands of version 2 or later change them.
+ * history or revision.
  *
- * Readers pass their snapshot; the state machine passes SnapshotSelf.  With the
- * SQL objects of 0.1 the table does not exist and reads as empty.
+ * Readers pass their snapshot; the state machine passes SnapshotSelf.
  *
  *-------------------------------------------------------------------------
  */
@@ -62,9 +61,6 @@ extern void cluster_data_put(const char *section, Bytes name, Bytes value);
 
 /* Delete a record and tell whether it existed.  For the state machine only. */
 extern bool cluster_data_delete(const char *section, Bytes name);
-
-/* Tell whether the installed SQL objects include the table. */
-extern bool cluster_data_exists(void);
 
 /* Tell whether there is a record of user data. */
 extern bool cluster_data_has_user_data(void);

@@ -30,7 +30,6 @@
 #include "state/history/history_jump.h"
 #include "state/keys/key_identity.h"
 #include "state/keys/key_quota.h"
-#include "state/keys/key_reclassify.h"
 #include "state/keys/key_stamps.h"
 #include "state/keys/key_request.h"
 #include "state/keys/key_tombstones.h"
@@ -90,6 +89,7 @@ static uint64 floor_index;		/* of the history */
 static uint64 key_revision;
 static uint64 key_floor;
 static int64 access_generation;	/* 0 until needed */
+static bool are_keys_marked;	/* false until needed */
 
 static TimestampTz first_expiry = DT_NOEND;
 
@@ -106,6 +106,7 @@ begin_with(const AppliedPosition *position)
 	key_revision = position->key_revision;
 	key_floor = position->key_floor;
 	access_generation = 0;
+	are_keys_marked = false;
 	lineage_open();
 }
 
@@ -150,8 +151,7 @@ state_machine_tables(void)
 		tables = lappend_oid(tables, segment_oid("events", i));
 		tables = lappend_oid(tables, segment_oid("key_events", i));
 	}
-	if (cluster_data_exists())
-		tables = lappend_oid(tables, table_oid("cluster_data"));
+	tables = lappend_oid(tables, table_oid("cluster_data"));
 	return list_concat(tables, retention_tables());
 }
 
@@ -305,10 +305,8 @@ state_machine_clear(bool keep_access)
 uint64
 state_machine_auxiliary_digest(Snapshot snapshot)
 {
-	uint64		sum = 0;
+	uint64		sum = state_digest_of_table("cluster_data", snapshot, cluster_data_row_digest);
 
-	if (cluster_data_exists())
-		sum += state_digest_of_table("cluster_data", snapshot, cluster_data_row_digest);
 	if (lease_store_is_digested(snapshot))
 		sum += state_digest_of_table("leases", snapshot, lease_store_row_digest);
 	return sum;
@@ -623,24 +621,19 @@ raise_key_floor(uint64 index)
 		key_store_set_floor(machine.keys, key_floor);
 }
 
-/* Reclassify the keys, unless an earlier entry did. */
 static void
-upgrade_keys(int version)
+mark_keys(void)
 {
-	if (key_identity_is_current(version))
-		return;
-	if (machine.keys != NULL)
-		key_store_close(machine.keys);
-	machine.keys = NULL;
-	history_flush(HISTORY_OF_KEYS);
-	keys_reclassify(version);
+	if (!are_keys_marked)
+		key_identity_mark();
+	are_keys_marked = true;
 }
 
 void
-state_machine_apply_version(int version)
+state_machine_apply_membership(void)
 {
 	if (key_revision != 0)
-		upgrade_keys(version);
+		mark_keys();
 }
 
 /* Tell whether a command was authorized before the last revocation. */
@@ -660,7 +653,6 @@ is_authorization_stale(const Command *command)
 {
 	if (!command->has_expected)
 		return false;
-	Assert(command->version >= 3);
 	if (machine.auth_generation == 0)
 		machine.auth_generation = auth_generation(auth_get_state(SnapshotSelf));
 	return command->expected != machine.auth_generation;
@@ -677,19 +669,19 @@ apply_keys(const Command *command, uint64 index, Outcome *outcome)
 
 	memset(outcome, 0, sizeof(*outcome));
 	key_answer_begin(&answer);
-	if (command->version >= 3 && key_quota_needs_load())
+	if (key_quota_needs_load())
 		key_quota_load(keys);
 	key_store_begin_entry(keys, (int64) index, command);
 	revision = key_store_revision(keys);
 	if (is_access_stale(command) || is_authorization_stale(command))
 		error = &ETCD_AUTH_CHANGED;
-	else if (command->key_method == KEY_AUTH && command->version >= 2)
+	else if (command->key_method == KEY_AUTH)
 		error = auth_apply(command->key_request, command->time);
-	else if (command->key_method == KEY_ACCESS && command->version >= ACCESS_VERSION)
+	else if (command->key_method == KEY_ACCESS)
 		error = access_apply(command->key_request, index);
-	else if (command->key_method == KEY_STAMPS && command->version >= KEY_STAMPS_VERSION)
+	else if (command->key_method == KEY_STAMPS)
 		error = key_stamps_apply(keys, command->key_request, (int64) floor_index);
-	else if (command->key_method == KEY_SCHEDULE && command->version >= 3)
+	else if (command->key_method == KEY_SCHEDULE)
 		error = large_deletion_schedule(keys, index, command->key_request, &answer);
 	else
 		error = key_request_execute(keys, (KeyMethod) command->key_method, command->key_request,
@@ -746,7 +738,7 @@ compact(const Command *command, uint64 index, Outcome *outcome)
 		table_writer_flush(machine.resources);
 	revision = retention_compact(command, floor_index);
 	if (Min(revision, key_revision) > floor_index)
-		key_tombstones_add(command->version, (int64) Min(key_floor, floor_index), (int64) revision);
+		key_tombstones_add((int64) Min(key_floor, floor_index), (int64) revision);
 	if (revision > floor_index)
 		raise_key_floor(revision);
 	floor_index = Max(floor_index, revision);
@@ -815,10 +807,9 @@ state_machine_apply(const Command *command, uint64 index, Outcome *outcome)
 	ResourceKey of_schema;
 	Command		without_uid;
 
-	if (command->version >= 2)
-		lease_store_begin_digest();
+	lease_store_begin_digest();
 	if (command->op == COMMAND_KEYS)
-		upgrade_keys(command->version);
+		mark_keys();
 	else if (is_access_stale(command))
 	{
 		*outcome = (Outcome) {

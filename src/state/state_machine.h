@@ -121,7 +121,7 @@ extern void state_machine_jump(uint64 index, const struct KeptHistory *kept, boo
 /* Compute AppliedPosition.digest from all rows that a snapshot sees. */
 extern uint64 state_machine_tables_digest(Snapshot snapshot);
 
-/* Apply the protocol version that a membership entry announces. */
-extern void state_machine_apply_version(int version);
+/* Apply an entry with a membership. */
+extern void state_machine_apply_membership(void);
 
 #endif							/* STORE_STATE_MACHINE_H */

@@ -40,7 +40,6 @@
 #include "state/history/event_history.h"
 #include "ipc/listeners.h"
 #include "state/history/history_jump.h"
-#include "state/keys/key_identity.h"
 #include "state/keys/key_quota.h"
 #include "state/keys/key_objects.h"
 #include "state/keys/large_deletion.h"
@@ -106,7 +105,7 @@ static struct
 	uint32		n_changes;		/* entries of the batch with an event */
 	uint64		last_event;		/* of the batch; 0: none */
 	uint64		jump_base;		/* of the last jump in revisions; 0: none */
-	uint64		too_new;		/* the entry we were seen to stop at; 0: none */
+	uint64		foreign;		/* the entry we were seen to stop at; 0: none */
 	WatchSet	registrations;	/* the kinds by which others are registered */
 }			worker;
 
@@ -154,7 +153,7 @@ apply_command(const LogEntry *entry)
 
 /*
  * Return how many of the entries are of versions this server knows.  It stops
- * before others until it is upgraded.
+ * before others.
  */
 static uint32
 count_understood(const LogEntry *entries, uint32 n)
@@ -162,24 +161,29 @@ count_understood(const LogEntry *entries, uint32 n)
 	for (uint32 i = 0; i < n; i++)
 	{
 		if (entries[i].kind == ENTRY_COMMAND &&
-			command_version(entries[i].data, entries[i].length) > COMMAND_VERSION)
+			command_is_foreign(entries[i].data, entries[i].length))
 			return i;
 	}
 	return n;
 }
 
 static void
-report_too_new(const LogEntry *entry)
+report_foreign(const LogEntry *entry)
 {
+	uint8		version = command_version(entry->data, entry->length);
+	bool		is_newer = version > COMMAND_VERSION;
 	char		problem[256];
 
 	snprintf(problem, sizeof(problem),
-			 "log entry " UINT64_FORMAT " is of version %d, and this server applies up to version %d: upgrade the extension's library and restart the server",
-			 entry->index, command_version(entry->data, entry->length), COMMAND_VERSION);
-	status_set_problem(WORKER_APPLY, HEALTH_LIBRARY_TOO_OLD, problem);
-	if (worker.too_new == entry->index)
+			 "log entry " UINT64_FORMAT " is of version %d, and this server applies versions %d to %d: %s",
+			 entry->index, version, OLDEST_COMMAND_VERSION, COMMAND_VERSION,
+			 is_newer ? "upgrade the extension's library and restart the server" :
+			 "upgrade the other members, and then rebuild this one");
+	status_set_problem(WORKER_APPLY, is_newer ? HEALTH_LIBRARY_TOO_OLD : HEALTH_APPLY_FAILED,
+					   problem);
+	if (worker.foreign == entry->index)
 		return;
-	worker.too_new = entry->index;
+	worker.foreign = entry->index;
 	ereport(WARNING,
 			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
 			 errmsg("store stops applying: %s", problem)));
@@ -204,7 +208,7 @@ apply_entry(const LogEntry *entry)
 				/* The raft worker has put it into force; a session may wait. */
 				if (membership_decode(entry->data, entry->length, &membership) != NULL)
 					break;
-				state_machine_apply_version(membership.version);
+				state_machine_apply_membership();
 
 				keep_answer(&membership.request, NULL, entry->index);
 				break;
@@ -466,7 +470,7 @@ apply_batch(void)
 	if (n == 0)
 	{
 		if (n_read > 0)
-			report_too_new(&worker.entries[0]);
+			report_foreign(&worker.entries[0]);
 		MemoryContextReset(worker.batch_context);
 		return false;
 	}
@@ -513,7 +517,6 @@ read_tables(void *arg)
 	key_quota_load(NULL);
 	opening->jump_base = history_jump_base(SnapshotSelf);
 	key_store_look_for_objects();
-	key_identity_open();
 	history_open();
 	housekeeping_open();
 	if (access_worker_has_work())

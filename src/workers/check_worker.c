@@ -106,7 +106,6 @@ begin_pass(CheckSchedule *schedule, bool is_urgent)
 		check_status_take_request();
 	schedule->is_running = true;
 	schedule->is_urgent = is_urgent;
-	schedule->has_old_gap = false;
 	schedule->position = (CheckPosition) {0};
 	schedule->begun_ms = monotonic_ms();
 }
@@ -117,27 +116,18 @@ end_pass(CheckSchedule *schedule)
 	uint64		duration_ms = monotonic_ms() - schedule->begun_ms;
 
 	schedule->is_running = false;
-	if (schedule->has_old_gap || damage_is_reported(DAMAGE_ANY) || is_unjoined())
+	if (damage_is_reported(DAMAGE_ANY) || is_unjoined())
 		return;
-	status_clear_problem(PROBLEM_OLD_HISTORY);
 	check_status_complete((int64) duration_ms);
 }
 
 static void
-report(CheckSchedule *schedule, const Finding *finding)
+report(const Finding *finding)
 {
 	Assert(IsTransactionState());
 	ereport(WARNING,
 			(errcode(ERRCODE_DATA_CORRUPTED),
 			 errmsg("the integrity check has found damage: %s", finding->message)));
-	if (finding->part == PART_HISTORY && !finding->is_in_page && !check_status_is_proven())
-	{
-		schedule->has_old_gap = true;
-		status_set_problem(PROBLEM_OLD_HISTORY, HEALTH_OLD_HISTORY_DAMAGED,
-						   psprintf("the history from before the upgrade is corrupt: %s",
-									finding->message));
-		return;
-	}
 	damage_report(finding->part == PART_LOG ? DAMAGE_LOG : DAMAGE_DATA, finding->message);
 	pg_atomic_write_u64(&progress->repair_due_ms, 0);
 }
@@ -160,7 +150,7 @@ take_step(CheckSchedule *schedule)
 	has_stepped = integrity_step(&check, &finding);
 	schedule->position = check.position;
 	if (finding != NULL)
-		report(schedule, finding);
+		report(finding);
 	if (!has_stepped)
 		end_pass(schedule);
 	worker_commit();

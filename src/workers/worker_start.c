@@ -11,6 +11,7 @@
 
 #include "base/freed_memory.h"
 #include "base/release.h"
+#include "migration/migration.h"
 #include "miscadmin.h"
 #include "pgstat.h"
 #include "postmaster/bgworker.h"
@@ -19,6 +20,20 @@
 /* How often a worker looks for its tables, and whether they are mended. */
 #define EXTENSION_LOOK_MS	10000
 #define SHAPE_LOOK_MS		1000
+
+typedef struct Obstacle
+{
+	const char *problem;
+	const char *hint;
+} Obstacle;
+
+static void
+check_format(void *arg)
+{
+	Obstacle   *obstacle = arg;
+
+	obstacle->problem = migration_check_member(&obstacle->hint);
+}
 
 /*
  * Look for the extension and this worker's tables; *problem: what is wrong with
@@ -38,6 +53,19 @@ look_for_tables(WorkerKind kind, char *problem, Size size, const char **hint)
 		found = shape_problem(kind == WORKER_RAFT);
 	strlcpy(problem, found ? found : "", size);
 	worker_commit();
+
+	/* If a table is damaged, the raft worker finds that when it opens the log. */
+	if (exists && found == NULL && kind == WORKER_RAFT)
+	{
+		Obstacle	obstacle = {0};
+
+		(void) worker_try("checking the format of the data", check_format, &obstacle);
+		if (obstacle.problem != NULL)
+		{
+			strlcpy(problem, obstacle.problem, size);
+			*hint = obstacle.hint;
+		}
+	}
 	return exists;
 }
 

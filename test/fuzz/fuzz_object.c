@@ -34,8 +34,7 @@ fuzz_one(const char *data, Size length)
 	key = (Bytes) {data + 1, Min((uint8) data[0], length - 1)};
 	value = (Bytes) {key.data + key.length, length - 1 - key.length};
 	require_jsonb(kubernetes_decode(value, NULL, 0));
-	(void) kubernetes_identify(key, value, 1, &identity);
-	if (!kubernetes_identify(key, value, COMMAND_VERSION, &identity))
+	if (!kubernetes_identify(key, value, &identity))
 		return;
 	require_jsonb(kubernetes_decode(value, &identity.key, 1));
 	if (identity.labels != NULL)

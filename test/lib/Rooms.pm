@@ -15,8 +15,8 @@ use Exporter qw(import);
 use Mutants qw(read_file);
 our @EXPORT_OK = qw(@ROOMS includes read_file room_of);
 
-our @ROOMS = qw(base raft protocol kube ipc transport state consensus membership workers api
-  api/etcd api/access api/admin api/membership host);
+our @ROOMS = qw(base raft protocol kube ipc transport state migration consensus membership
+  workers api api/etcd api/access api/admin api/membership host);
 
 # The room of a path.  A folder that is not listed belongs to the room of its parent.
 sub room_of

@@ -464,23 +464,24 @@ test_noise(void)
 	(void) try_bytes(recode_jsonb, noise, length);
 }
 
-/* A request of etcd's API carries an auth generation only since version 3. */
+/* A request of etcd's API carries an auth generation, and older versions are refused. */
 static void
 test_auth_generation(void)
 {
 	StringInfoData buf;
 	Command		decoded;
 	Command		command = {
-		.version = 3, .op = COMMAND_KEYS, .key_method = 1, .key_request = {"k", 1},
-		.has_expected = true, .expected = 7
+		.version = OLDEST_COMMAND_VERSION, .op = COMMAND_KEYS, .key_method = 1,
+		.key_request = {"k", 1}, .has_expected = true, .expected = 7
 	};
 
 	initStringInfo(&buf);
 	command_encode(&buf, &command);
-	CHECK(command_needs(&command) == 3);
+	CHECK(!command_is_foreign(buf.data, buf.len));
 	CHECK(command_decode(buf.data, buf.len, &decoded) == NULL);
 	CHECK(decoded.has_expected && decoded.expected == command.expected);
-	buf.data[0] = 2;
+	buf.data[0] = OLDEST_COMMAND_VERSION - 1;
+	CHECK(command_is_foreign(buf.data, buf.len));
 	CHECK(command_decode(buf.data, buf.len, &decoded) != NULL);
 }
 

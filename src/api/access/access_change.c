@@ -38,7 +38,6 @@ access_change_check(const char *function)
 				 errmsg("permission denied to call %s", function),
 				 errdetail("Only superusers can change who has access.")));
 	api_check_write(function);
-	api_require_version(ACCESS_VERSION, function);
 }
 
 void

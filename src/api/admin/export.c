@@ -337,10 +337,8 @@ import_resource(FunctionCallInfo fcinfo, Jsonb *object, CommandOp op)
 	Preconditions stamps;
 
 	object_check(object, &command.key);
-	if (kind_needs_definition(command.key.kind))
-		api_require_version(2, "a kind that is not CamelCase");
 	object_preconditions(object, &stamps);
-	command.reason = command.version >= 2 ? REASON_IMPORT : REASON_OPERATOR;
+	command.reason = REASON_IMPORT;
 	command.body = object_without(object, preconditions, lengthof(preconditions));
 	if (stamps.resource_version != 0 && is_uid(&stamps.uid) && may_restore(&command.key) &&
 		VARSIZE(command.body) <= STORE_MAX_OBJECT_KB * 1024)
@@ -348,7 +346,7 @@ import_resource(FunctionCallInfo fcinfo, Jsonb *object, CommandOp op)
 		char	   *uid = pnstrdup(stamps.uid.val.string.val, stamps.uid.val.string.len);
 
 		command.admitted = ADMITTED_RESTORED;
-		command.has_uid = command.version >= 2;
+		command.has_uid = true;
 		command.uid = *DatumGetUUIDP(DirectFunctionCall1(uuid_in, CStringGetDatum(uid)));
 	}
 	else if (op == COMMAND_CREATE)
@@ -387,6 +385,5 @@ store_undelete(PG_FUNCTION_ARGS)
 	policy_check_admin("store_internal.undelete()");
 	api_check_write("store_internal.undelete()");
 	api_check_argument(fcinfo, 0, "object");
-	api_require_version(2, "undelete");
 	return import_resource(fcinfo, PG_GETARG_JSONB_P(0), COMMAND_CREATE);
 }

@@ -80,7 +80,7 @@ history_health_mirrors(void)
 	MemoryContext caller = CurrentMemoryContext;
 	Names		names = {0};
 
-	if (release_installed() < RELEASE_0_2 || !try_lock("mirrors") || !try_lock("keys") ||
+	if (!try_lock("mirrors") || !try_lock("keys") ||
 		pg_class_aclcheck(table_oid("mirrors"), GetUserId(), ACL_SELECT) != ACLCHECK_OK)
 		return NULL;
 	SPI_connect();
@@ -108,7 +108,7 @@ history_health_retention(void)
 	List	   *rules;
 	ListCell   *cell;
 
-	if (release_installed() < RELEASE_0_3 || !try_lock("cluster_data"))
+	if (!try_lock("cluster_data"))
 		return NULL;
 	ledgers = ledgers_read(GetActiveSnapshot());
 	if (ledgers == NIL || !try_lock("resources"))
@@ -136,7 +136,7 @@ history_health_quotas(void)
 	char	   *text = "";
 	ListCell   *cell;
 
-	if (release_installed() < RELEASE_0_3 || !try_lock("cluster_data"))
+	if (!try_lock("cluster_data"))
 		return NULL;
 	foreach(cell, key_quota_read(GetActiveSnapshot()))
 	{
@@ -160,7 +160,7 @@ history_health_alarm(void)
 {
 	const char *alarm;
 
-	if (release_installed() < RELEASE_0_2 || !try_lock("cluster_data"))
+	if (!try_lock("cluster_data"))
 		return NULL;
 	alarm = etcd_raised_alarm();
 	if (alarm == NULL)

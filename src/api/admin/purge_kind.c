@@ -76,7 +76,6 @@ store_purge(PG_FUNCTION_ARGS)
 	command.key.name = origin != NULL ? origin : "";
 	api_check_write("store.purge()");
 	command.revision = (int64) api_barrier();
-	api_require_version(PURGE_KIND_VERSION, "store.purge()");
 
 	/* Until the floor is there, each command only takes a step towards it. */
 	while (pg_atomic_read_u64(&progress->floor) < (uint64) command.revision)

@@ -34,11 +34,6 @@ begin_change(FunctionCallInfo fcinfo, const char *function)
 	policy_check_admin(function);
 	api_check_argument(fcinfo, 0, "prefix");
 	api_check_write(function);
-	if (api_version() < 3)
-		ereport(ERROR,
-				(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-				 errmsg("quotas require release 0.3 on all members"),
-				 errhint("Run ALTER EXTENSION store UPDATE on the other members.")));
 	prefix = bytes_from_datum(PG_GETARG_DATUM(0));
 	if (prefix.length > ETCD_MAX_KEY - strlen(QUOTA_SECTION))
 		ereport(ERROR,

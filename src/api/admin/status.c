@@ -138,7 +138,7 @@ api_problems(const StatusReading *reading)
 {
 	static const int later_sources[] = {
 		PROBLEM_DISK, WORKER_APPLY, WORKER_NOTIFY, PROBLEM_QUEUE, WORKER_COPY, PROBLEM_DIVERGENCE,
-		PROBLEM_BLOAT, WORKER_ETCD, PROBLEM_OLD_HISTORY, WORKER_ACCESS
+		PROBLEM_BLOAT, WORKER_ETCD, WORKER_ACCESS
 	};
 	List	   *const *published = reading->problems;
 	List	   *problems = list_concat_copy(published[PROBLEM_FORK], published[WORKER_RAFT]);

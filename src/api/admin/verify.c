@@ -63,8 +63,6 @@ STORE_FUNCTION(store_raft_digest);
 /* The same for a command that can do without that member. */
 #define SHORT_PATIENCE_MS	10000
 
-/* From this protocol version on, all members have store.check_integrity(). */
-#define CHECK_VERSION	4
 #define FINDING_QUERY	"(SELECT problem FROM store.check_integrity() LIMIT 1)"
 
 #define HISTORY_OUTVOTED	"its history differs from the majority's"
@@ -352,8 +350,7 @@ begin_peer(Verdict *verdict, const Member *member, const Verification *verificat
 		peer_send(verdict->session,
 				  psprintf("SELECT chain, resources_digest, events_digest, resources, events,"
 						   " misfits, adds_up, %s FROM store_internal.raft_digest($1, $2)",
-						   verification->is_thorough && status_version() >= CHECK_VERSION ?
-						   FINDING_QUERY : "NULL"), 2, params);
+						   verification->is_thorough ? FINDING_QUERY : "NULL"), 2, params);
 	}
 	PG_CATCH();
 	{
@@ -603,14 +600,6 @@ is_outvoted(const Verification *verification, const Verdict *verdict)
 	return false;
 }
 
-/* Release 0.3 could corrupt a history, and an upgrade must not stop the member for that. */
-static void
-report_outvoted(void)
-{
-	if (check_status_is_proven())
-		damage_report(DAMAGE_DATA, HISTORY_OUTVOTED);
-}
-
 /* Let an outvoted member repeat the comparison.  Only its own finding can stop it. */
 static void
 alert_peer(const Verification *verification, Verdict *verdict)
@@ -677,7 +666,7 @@ verify_own_history(void)
 	if (own == NULL || !own->answered)
 		return NULL;
 	if (is_outvoted(verification, own))
-		report_outvoted();
+		damage_report(DAMAGE_DATA, HISTORY_OUTVOTED);
 
 	/* A member that has applied other entries has no say. */
 	for (uint32 i = 0; i < verification->n_verdicts; i++)
@@ -725,8 +714,8 @@ store_verify(PG_FUNCTION_ARGS)
 		if (verification->node->detached && verdict->answered)
 			add_problem(verdict, problem_list_message(api_problems(status_copy_with_problems())));
 		if (is_outvoted(verification, verdict) && verdict == verification->own)
-			report_outvoted();
-		else if (is_outvoted(verification, verdict) && status_version() >= CHECK_VERSION)
+			damage_report(DAMAGE_DATA, HISTORY_OUTVOTED);
+		else if (is_outvoted(verification, verdict))
 			alert_peer(verification, verdict);
 		put_verdict(fcinfo, verification, verdict);
 	}

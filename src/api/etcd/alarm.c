@@ -234,7 +234,6 @@ etcd_alarm(EtcdCall *call, StringInfo buf)
 		list_alarms(alarm.type, buf);
 	if (action == ACTION_GET || alarm.type == ALARM_NONE)
 		return NULL;
-	api_require_version(2, "raising or disarming an alarm");
 	if (action == ACTION_ACTIVATE && list_length(raised_alarms()) >= MAX_RAISED)
 		return &too_many;
 	response_bytes(buf, PB_ALARM_RESPONSE_ALARMS, name);

@@ -262,7 +262,7 @@ authorize_monitor(const EtcdClient *client, const EtcdRequest *request)
 const EtcdError *
 authorize_quotas(const EtcdClient *client, const EtcdRequest *request)
 {
-	if (OidIsValid(client->role) && release_installed() >= RELEASE_0_3 &&
+	if (OidIsValid(client->role) &&
 		pg_class_aclcheck(table_oid("quotas"), client->role, ACL_SELECT) == ACLCHECK_OK)
 		return NULL;
 	return authorize_read_all(client, request);

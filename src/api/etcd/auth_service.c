@@ -181,7 +181,6 @@ etcd_role_get(EtcdCall *call, StringInfo buf)
 static const EtcdError *
 propose(EtcdCall *call, AuthOp op, const AuthRequest *request)
 {
-	api_require_version(2, "etcd user management");
 	return call_write(call, KEY_AUTH, auth_encode(op, request));
 }
 
@@ -196,9 +195,7 @@ propose_password(EtcdCall *call, AuthOp op, Bytes hash)
 		return &INVALID_PASSWORD;
 	if (password.length > 0 || hash.length == 0)
 		verifier = password_make_verifier(password, password_usual_cost(current_snapshot(call)));
-	else if ((verifier = password_take_hash(hash)) != NULL)
-		api_require_version(BCRYPT_VERSION, "hashedPassword");
-	else
+	else if ((verifier = password_take_hash(hash)) == NULL)
 		return &INVALID_HASH;
 	request.argument = bytes_from_string(verifier);
 	return propose(call, op, &request);

@@ -186,8 +186,7 @@ StaticAssertDecl(ETCD_LARGEST_REQUEST <= ETCD_REQUEST_BYTES_LIMIT,
 bool
 etcd_is_too_large(Bytes request)
 {
-	return request.length > store_etcd_max_request_bytes ||
-		(request.length > ETCD_DEFAULT_REQUEST && api_version() < 2);
+	return request.length > store_etcd_max_request_bytes;
 }
 
 const EtcdError *
@@ -200,7 +199,7 @@ call_write(EtcdCall *call, KeyMethod method, Bytes request)
 		return &ETCD_TOO_LARGE;
 	call->key_method = method;
 	command.key_request = request;
-	command.has_expected = call->generation != 0 && api_version() >= 3;
+	command.has_expected = call->generation != 0;
 	command.expected = call->generation;
 	command.access_generation = call->access_generation;
 	initStringInfo(&call->command);

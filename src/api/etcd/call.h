@@ -113,13 +113,13 @@ extern void etcd_begin_answer(StringInfo buf, EtcdCode code);
 extern void etcd_append_header(StringInfo buf, int64 revision);
 extern Datum etcd_end_answer(StringInfo buf);
 
-/* Check a write against the size limit, which cannot be raised beside members of 0.1. */
+/* Check a write against the size limit. */
 extern bool etcd_is_too_large(Bytes request);
 
 /* Encode the call's command.  The batch submits it, and answers once it is applied. */
 extern const EtcdError *call_write(EtcdCall *call, KeyMethod method, Bytes request);
 
-/* Do so for a KEY_RECORD command.  The caller has checked for protocol version 2. */
+/* Do so for a KEY_RECORD command. */
 extern const EtcdError *call_write_record(EtcdCall *call, const char *section, Bytes name,
 										  Bytes value, Bytes response);
 

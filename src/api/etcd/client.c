@@ -144,7 +144,7 @@ has_outdated_password(const EtcdClient *client)
 static void
 depend_on_access(EtcdClient *client)
 {
-	if (client->access_generation == 0 && status_version() >= ACCESS_VERSION)
+	if (client->access_generation == 0)
 		client->access_generation = access_generation();
 }
 

@@ -100,7 +100,6 @@ etcd_delete_range(EtcdCall *call, StringInfo buf)
 const EtcdError *
 etcd_restamp(EtcdCall *call, StringInfo buf)
 {
-	api_require_version(KEY_STAMPS_VERSION, "keeping the versions of migrated keys");
 	if (list_length(call->decoded.stamps) > MAX_RESTAMPED_KEYS)
 		return &ETCD_TOO_MANY_OPS;
 	call->may_take_long = true;

@@ -181,7 +181,7 @@ store_raft_lease(PG_FUNCTION_ARGS)
 	PG_RETURN_INT64(query.left);
 }
 
-/* Have another member answer the queries.  A leader of release 0.1 understands this, too. */
+/* Have another member answer the queries. */
 static bool
 forward_queries(List *queries)
 {
@@ -298,13 +298,13 @@ begin_query(EtcdCall *call, bool renew, bool linearizable)
 }
 
 /*
- * Renew a lease.  The leader checks that it exists, unless it runs release 0.1.  So a member
- * that lags needs to catch up only for a lease that it does not know.
+ * Renew a lease.  The leader checks that it exists, so a member that lags needs to catch up only
+ * for a lease that it does not know.
  */
 const EtcdError *
 etcd_lease_keep_alive(EtcdCall *call, StringInfo buf)
 {
-	if (status_version() < 2 || !begin_query(call, true, false))
+	if (!begin_query(call, true, false))
 		(void) begin_query(call, true, true);
 	return NULL;
 }

@@ -141,7 +141,7 @@ etcd_publish_urls(EtcdCall *call, StringInfo buf)
 	NodeStatus *node = status_copy();
 	const char *urls = own_client_urls();
 
-	if (status_version() < 2 || node->leader == 0 || urls == NULL ||
+	if (node->leader == 0 || urls == NULL ||
 		strcmp(urls, published_urls(node->node_id)) == 0)
 		return NULL;
 	return call_write_record(call, URLS_SECTION, record_name(node->node_id),

@@ -308,10 +308,7 @@ needs_barrier(const EtcdMethod *method, const EtcdCall *call)
 		method->puts_with_lease(&call->decoded))
 		return true;
 
-	/* Before version 3, only clusters that use etcd's users pay for a barrier on each write. */
-	if (method->confirm == CONFIRM_WHEN_APPLIED)
-		return status_version() < 3 && call->client->generation != AUTH_FIRST_GENERATION;
-	return true;
+	return method->confirm != CONFIRM_WHEN_APPLIED;
 }
 
 static bool

@@ -13,9 +13,6 @@
 #include "base/bytes.h"
 #include "utils/snapshot.h"
 
-/* The protocol version from which all members can check a bcrypt hash. */
-#define BCRYPT_VERSION	4
-
 /* Return the bcrypt cost for new passwords, or 0 for SCRAM-SHA-256. */
 extern int	password_usual_cost(Snapshot snapshot);
 

@@ -29,7 +29,7 @@ call_delete(EtcdCall *call, KeyMethod method)
 	Bytes		request = call->request;
 	const EtcdError *error;
 
-	if (!call->may_take_long || api_version() < 3 || etcd_is_too_large(request) ||
+	if (!call->may_take_long || etcd_is_too_large(request) ||
 		!large_deletion_wrap(etcd_open_view(call->view, false), method, &request))
 		return call_write(call, method, call->request);
 	error = call_write(call, KEY_SCHEDULE, request);

@@ -12,9 +12,6 @@
  * record.  store-etcd reports the tokens it saw once a second; no request waits for
  * that, and a token is renewed at most twice per store.etcd_token_ttl.
  *
- * Until the cluster reaches protocol version 2, tokens have the format of release
- * 0.1: no letter, a fixed hour, and a secret in the leader's shared memory.
- *
  * Copyright (c) 2026, store contributors
  *
  *-------------------------------------------------------------------------
@@ -30,18 +27,14 @@
 #include "common/hmac.h"
 #include "common/sha2.h"
 #include "ipc/node_status.h"
-#include "ipc/token_secret.h"
 #include "state/cluster_data.h"
-#include "state/access/row_policy.h"
 #include "state/access/token_store.h"
 #include "utils/builtins.h"
 #include "utils/snapmgr.h"
 #include "utils/syscache.h"
 #include "utils/timestamp.h"
 
-STORE_FUNCTION(store_raft_secret);
-
-#define V1_TOKEN_SECONDS	3600
+#define TOKEN_SECRET_SIZE	32
 
 /* Time allowed for a use to be reported and its renewal applied. */
 #define RENEWAL_DELAY_MS	((int64) 3 * ETCD_TOKEN_REPORT_MS)
@@ -50,9 +43,9 @@ STORE_FUNCTION(store_raft_secret);
 
 typedef struct Token
 {
-	char		kind;			/* ETCD_TOKEN_OF_*; 0 in the format of 0.1 */
+	char		kind;			/* ETCD_TOKEN_OF_* */
 	char	   *name;
-	int64		expiry;			/* a timestamp; in seconds in the format of 0.1 */
+	TimestampTz expiry;
 	Bytes		claims;			/* the signed part */
 	const char *signature;
 } Token;
@@ -95,7 +88,7 @@ is_signed(const Token *token, Bytes secret, Bytes verifier)
 static char *
 format_token(char kind, const char *name, int64 expiry, Bytes secret, Bytes verifier)
 {
-	char	   *claims = psprintf("%.1s%s.%llx", &kind, hexadecimal(name, strlen(name)),
+	char	   *claims = psprintf("%c%s.%llx", kind, hexadecimal(name, strlen(name)),
 								  (long long) expiry);
 
 	return psprintf("%s.%s", claims, sign(secret, bytes_from_string(claims), verifier));
@@ -104,13 +97,13 @@ format_token(char kind, const char *name, int64 expiry, Bytes secret, Bytes veri
 static bool
 parse_token(const char *text, Token *token)
 {
-	const char *name = text;
+	const char *name = text + 1;
 	char	   *end;
 	Size		n_digits;
 
-	*token = (Token) {0};
-	if (text[0] == ETCD_TOKEN_OF_ROLE || text[0] == ETCD_TOKEN_OF_USER)
-		token->kind = *name++;
+	*token = (Token) {.kind = text[0]};
+	if (token->kind != ETCD_TOKEN_OF_ROLE && token->kind != ETCD_TOKEN_OF_USER)
+		return false;
 	n_digits = strspn(name, "0123456789abcdef");
 	if (n_digits % 2 != 0 || name[n_digits] != '.')
 		return false;
@@ -129,71 +122,7 @@ token_is_of_role(const char *text)
 {
 	Token		token;
 
-	return parse_token(text, &token) && token.kind != ETCD_TOKEN_OF_USER;
-}
-
-/* ------------------------------------------------------------------------
- * Protocol version 1
- * ------------------------------------------------------------------------
- */
-
-/* Answer other members, as the leader.  Null if this node is none. */
-Datum
-store_raft_secret(PG_FUNCTION_ARGS)
-{
-	uint8		secret[TOKEN_SECRET_SIZE];
-
-	policy_check_peer();
-	if (!status_is_leader())
-		PG_RETURN_NULL();
-	token_secret_make(secret);
-	PG_RETURN_TEXT_P(cstring_to_text(hexadecimal(secret, sizeof(secret))));
-}
-
-/* Get the secret that the leader has. */
-static void
-learn_secret(uint8 *secret)
-{
-	char	   *text;
-
-	if (status_is_leader())
-	{
-		token_secret_make(secret);
-		return;
-	}
-	text = etcd_ask_leader("SELECT store_internal.raft_secret()", 0, NULL);
-	if (strlen(text) != 2 * TOKEN_SECRET_SIZE)
-		elog(ERROR, "the leader's secret has a wrong length");
-	hex_decode(text, strlen(text), (char *) secret);
-	token_secret_set(secret);
-}
-
-static char *
-issue_v1(const char *role)
-{
-	uint8		secret[TOKEN_SECRET_SIZE];
-
-	learn_secret(secret);
-	return format_token(0, role, GetCurrentTimestamp() / USECS_PER_SEC + V1_TOKEN_SECONDS,
-						(Bytes) {(char *) secret, sizeof(secret)}, NO_VERIFIER);
-}
-
-static bool
-is_valid_v1(const Token *token)
-{
-	uint8		secret[TOKEN_SECRET_SIZE];
-	Bytes		key = {(char *) secret, sizeof(secret)};
-
-	if (token->expiry <= GetCurrentTimestamp() / USECS_PER_SEC)
-		return false;
-	if (token_secret_get(secret) && is_signed(token, key, NO_VERIFIER))
-		return true;
-
-	/* another leader may have another secret */
-	if (status_is_leader() || !token_secret_is_due())
-		return false;
-	learn_secret(secret);
-	return is_signed(token, key, NO_VERIFIER);
+	return parse_token(text, &token) && token.kind == ETCD_TOKEN_OF_ROLE;
 }
 
 /* ------------------------------------------------------------------------
@@ -297,11 +226,8 @@ new_expiry(void)
 char *
 token_issue_for_role(const char *role)
 {
-	Bytes		secret;
+	Bytes		secret = require_secret(bytes_from_string(role), password_fingerprint(role));
 
-	if (api_version() < 2)
-		return issue_v1(role);
-	secret = require_secret(bytes_from_string(role), password_fingerprint(role));
 	return format_token(ETCD_TOKEN_OF_ROLE, role, new_expiry(), secret, NO_VERIFIER);
 }
 
@@ -346,8 +272,6 @@ token_verify(Snapshot snapshot, const char *text, bool ignore_expiry)
 
 	if (!parse_token(text, &token))
 		return NULL;
-	if (token.kind == 0)
-		return is_valid_v1(&token) ? token.name : NULL;
 	if (!ignore_expiry && expires_by(snapshot, &token, GetCurrentTimestamp()))
 		return NULL;
 	return is_authentic(snapshot, &token) ? token.name : NULL;
@@ -378,11 +302,8 @@ etcd_renew_tokens(EtcdCall *call, StringInfo buf)
 	static uint64 purged_at_ms = 0;
 	ProtobufReader reader = protobuf_reader(call->request.data, call->request.length);
 	ProtobufField field;
-	Snapshot	snapshot;
+	Snapshot	snapshot = RegisterSnapshot(GetLatestSnapshot());
 
-	if (status_version() < 2)
-		return NULL;
-	snapshot = RegisterSnapshot(GetLatestSnapshot());
 	while (protobuf_next(&reader, &field))
 	{
 		Token		token;

@@ -416,7 +416,7 @@ has_imported_keys(void)
 const EtcdError *
 etcd_note_import(EtcdCall *call, StringInfo buf)
 {
-	if (api_version() < 2 || has_imported_keys())
+	if (has_imported_keys())
 		return NULL;
 	return call_write_record(call, IMPORT_SECTION, IMPORT_RECORD, bytes_from_string("t"),
 							 bytes_from_string(""));

@@ -103,7 +103,7 @@ store_raft_pledge(PG_FUNCTION_ARGS)
 				(errcode(ERRCODE_CONFIG_FILE_ERROR),
 				 errmsg("store.initial_cluster differs on node \"%s\"", name),
 				 errdetail("Its value there is \"%s\".", store_initial_cluster),
-				 errhint("List the same members in the same order on all nodes.")));
+				 errhint("List the same members in the same order on all nodes, and install the same release on them.")));
 	if (strcmp(name, settings_node_name()) != 0)
 		ereport(ERROR,
 				(errcode(ERRCODE_CONFIG_FILE_ERROR),

@@ -24,9 +24,6 @@ STORE_FUNCTION(store_raft_probe);
 
 StaticAssertDecl(MAX_DECLARED_MEMBERS == RAFT_MAX_MEMBERS, "every cluster can be declared");
 
-/* Every node that can pledge supports this protocol version; the leader raises it. */
-#define FOUNDING_VERSION	2
-
 Membership *
 bootstrap_declared_membership(void)
 {
@@ -34,7 +31,7 @@ bootstrap_declared_membership(void)
 	InitialCluster cluster;
 
 	(void) initial_cluster_parse(store_initial_cluster, &cluster);
-	membership->version = FOUNDING_VERSION;
+	membership->version = OLDEST_COMMAND_VERSION;	/* the leader raises it */
 	membership->next_id = 1;
 	for (int i = 0; i < cluster.n_members; i++)
 	{

@@ -62,8 +62,7 @@ field_can_match(const char *value)
 	Oid			any_arguments = InvalidOid;
 	Oid			function;
 
-	if (value[0] == '{' || value[0] == '[' || strlen(value) > MAX_FIELD_BYTES ||
-		release_installed() < RELEASE_0_2)
+	if (value[0] == '{' || value[0] == '[' || strlen(value) > MAX_FIELD_BYTES)
 		return false;
 
 	/* A role may have been granted store.list() without store.grant_read(). */

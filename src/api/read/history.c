@@ -144,13 +144,12 @@ hold_history(const char *kind, const char *origin)
 	return bounds;
 }
 
-/* Do so for the argument "kind", and the one after it, which the SQL objects of 0.2 lack. */
+/* Do so for the argument "kind", and the origin after it. */
 static Bounds
 hold_requested(FunctionCallInfo fcinfo, int kind_argno)
 {
 	return hold_history(api_optional_text(fcinfo, kind_argno),
-						PG_NARGS() > kind_argno + 1 ?
-						api_optional_text(fcinfo, kind_argno + 1) : NULL);
+						api_optional_text(fcinfo, kind_argno + 1));
 }
 
 static TimestampTz
@@ -285,9 +284,6 @@ store_check_revision(PG_FUNCTION_ARGS)
 						   jump->before.last, jump->base),
 				 errhint("Pass one of those revisions, or a time.")));
 
-	/* The SQL objects of 0.2 want a boolean, and have no rule with exceptions. */
-	if (PG_NARGS() == 2)
-		PG_RETURN_BOOL(true);
 	if (PG_ARGISNULL(1))
 		omitted = ledgers_omitted_kinds(bounds.ledgers, bounds.origin, default_start(&bounds),
 										(uint64) revision);

@@ -343,8 +343,6 @@ parse_arguments(FunctionCallInfo fcinfo, PageRequest *request)
 			 PG_ARGISNULL(6) && PG_ARGISNULL(7) ? KIND_READ : KIND_READ_PAST,
 			 query->origin, &request->key);
 	request->key.name = NULL;
-	if (PG_ARGISNULL(2))
-		(void) kind_fall_back(&request->key, KIND_READ, query->origin);
 	query->api_version = key_api_version(&request->key);
 	if (!PG_ARGISNULL(5))
 		request->limit = api_check_number(PG_GETARG_INT32(5), "limit");

@@ -197,14 +197,11 @@ store_get(PG_FUNCTION_ARGS)
 
 	kind_key(api_optional_text(fcinfo, 3), kind, api_optional_text(fcinfo, 2), name, use, origin,
 			 &key);
-	do
-	{
-		if (PG_ARGISNULL(4))
-			object = get_newest(&key, origin, &isnull);
-		else
-			object = get_at(&key, origin,
-							api_check_number(PG_GETARG_INT64(4), "resource_version"), &isnull);
-	} while (isnull && PG_ARGISNULL(3) && kind_fall_back(&key, use, origin));
+	if (PG_ARGISNULL(4))
+		object = get_newest(&key, origin, &isnull);
+	else
+		object = get_at(&key, origin, api_check_number(PG_GETARG_INT64(4), "resource_version"),
+						&isnull);
 
 	if (isnull && PG_ARGISNULL(3) && PG_ARGISNULL(4))
 		kind_tell_others(&key, origin);
@@ -264,10 +261,7 @@ store_list(PG_FUNCTION_ARGS)
 		tuplestore_tuple_count(((ReturnSetInfo *) fcinfo->resultinfo)->setResult) == 0)
 	{
 		key.name = NULL;
-		if (kind_fall_back(&key, KIND_READ, origin))
-			return_list(fcinfo, &key, selector, origin);
-		else
-			kind_tell_others(&key, origin);
+		kind_tell_others(&key, origin);
 	}
 	return (Datum) 0;
 }

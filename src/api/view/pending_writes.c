@@ -426,15 +426,13 @@ begin_list(void)
 static void
 check_size(const Entry *entry)
 {
-	bool		is_large = entry->write.command.version >= LARGE_TXN_VERSION;
-	int			max_parts = is_large ? LARGE_TXN_MAX_PARTS : TXN_MAX_PARTS;
-	int			max_bytes = is_large ? LARGE_TXN_MAX_BYTES : TXN_MAX_BYTES;
 	const char *detail;
 
-	if (entry->n_parts > max_parts)
-		detail = psprintf("It must not write or lock more than %d objects.", max_parts);
-	else if (entry->part_bytes + TXN_OVERHEAD > max_bytes)
-		detail = psprintf("Its objects must not take more than %d bytes together.", max_bytes);
+	if (entry->n_parts > LARGE_TXN_MAX_PARTS)
+		detail = psprintf("It must not write or lock more than %d objects.", LARGE_TXN_MAX_PARTS);
+	else if (entry->part_bytes + TXN_OVERHEAD > LARGE_TXN_MAX_BYTES)
+		detail = psprintf("Its objects must not take more than %d bytes together.",
+						  LARGE_TXN_MAX_BYTES);
 	else if (entry->kept_bytes > (Size) MAX_KEPT_MB * 1024 * 1024)
 		detail = psprintf("The versions that it has written take more than %d MB.", MAX_KEPT_MB);
 	else

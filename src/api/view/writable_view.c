@@ -101,7 +101,6 @@ check_transaction(void)
 				 errdetail("Only the rows that a transaction writes are checked for conflicts."),
 				 errhint("Use REPEATABLE READ. To check a row that is only read, update it with SET object = object.")));
 	api_check_serving();
-	api_require_version(3, "store." VIEW_NAME);
 }
 
 /* Privileges on all tables come easily, as with pg_write_all_data, so require the function's. */
@@ -264,10 +263,7 @@ stage(PendingKind kind, const Command *command, const StoredObject *base, Expiry
 		return view_row_make(&command->key, base);
 	}
 	if (command->op == COMMAND_UPDATE && base->expires && !expiry.is_set)
-	{
-		api_require_version(TXN_UPDATE_VERSION, "clearing expires_at");
 		admission_clear_ttl(&write.command, &outcome);
-	}
 
 	if (base != NULL)
 		write.base = *base;

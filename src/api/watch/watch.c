@@ -1,7 +1,7 @@
 /*-------------------------------------------------------------------------
  *
  * watch.c
- *	  store.watch() and watch_events(): what changed after an index, or else what changes next.
+ *	  store.watch(): what changed after an index, or else what changes next.
  *
  * A call reads the retained history after an index and returns what its
  * watcher is to be told of, in order.  If that is nothing, it waits for the

@@ -69,12 +69,7 @@ admission_check_role(const ResourceKey *key)
 		check_admitted_kind(key);
 	}
 	if (strcmp(key->kind, RETENTION_KIND) == 0 && strcmp(key->api_group, SCHEMA_API_GROUP) == 0)
-	{
 		policy_check_admin("store.retain()");
-		api_require_version(2, "history retention by kind");
-		if (strncmp(key->name, SCOPED_RULE_PREFIX, strlen(SCOPED_RULE_PREFIX)) == 0)
-			api_require_version(3, "history retention by origin or of all kinds");
-	}
 }
 
 bool
@@ -493,7 +488,7 @@ admit(const KindRules *rules, const Command *command, const StoredObject *curren
 		*object = result;
 		base.object = previous;
 		dry_run(&update, current ? &base : NULL, &outcome);
-		if (outcome.op == OUTCOME_REFUSED || api_version() < 2)
+		if (outcome.op == OUTCOME_REFUSED)
 			return proposal_of(command, current, result);
 		result = stamp_as(outcome.after.object, stamps);
 	}

@@ -82,8 +82,6 @@ schema_command(const ResourceKey *kind, Jsonb *openapi, const char *definition, 
 		ereport(ERROR,
 				(errcode(ERRCODE_INVALID_PARAMETER_VALUE),
 				 errmsg("the schema of %s of %s is built in", kind->kind, key_api_version(kind))));
-	if (kind_needs_definition(kind->kind))
-		api_require_version(2, "a kind that is not CamelCase");
 	patch_check(openapi, PATCH_STRATEGIC);	/* depth, and that it is an object */
 	reduced = schema_reduce(openapi, &error);
 	if (reduced == NULL)

@@ -93,7 +93,6 @@ key_at(JsonbContainer *parent, const char *place, ResourceKey *key)
 static void
 append_part(Parts *parts, const Command *part)
 {
-	api_check_version(part);
 	txn_append(&parts->bytes, part);
 }
 
@@ -421,7 +420,6 @@ store_txn(PG_FUNCTION_ARGS)
 
 	api_check_write("store.txn()");
 	command.version = parts.version = api_version();
-	api_check_version(&command);
 	memset(&parts.writer, 0, sizeof(parts.writer));
 	api_manager_arguments(fcinfo, 4, -1, &parts.writer);
 	api_ttl_argument(fcinfo, 5, &parts.writer);

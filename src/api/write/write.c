@@ -163,25 +163,6 @@ api_ttl_argument(FunctionCallInfo fcinfo, int argno, Command *command)
 		api_ttl(PG_GETARG_INTERVAL_P(argno), command);
 }
 
-/* Name the members that have not been upgraded yet, as far as this node has heard. */
-static char *
-list_laggards(uint8 version)
-{
-	NodeStatus *node = status_copy();
-	StringInfoData names;
-
-	initStringInfo(&names);
-	for (uint32 i = 0; i < node->n_members; i++)
-	{
-		uint8		understands = node->members[i].understands;
-
-		if (understands != 0 && understands < version)
-			appendStringInfo(&names, "%s\"%s\"", names.len > 0 ? ", " : "",
-							 node->members[i].member.name);
-	}
-	return names.data;
-}
-
 uint8
 api_version(void)
 {
@@ -196,42 +177,12 @@ api_version(void)
 	return version;
 }
 
-static void
-check_version(const char *feature, uint8 needs, uint8 version)
-{
-	char	   *laggards;
-
-	if (needs <= version)
-		return;
-	laggards = list_laggards(needs);
-	ereport(ERROR,
-			(errcode(ERRCODE_FEATURE_NOT_SUPPORTED),
-			 errmsg("%s needs version %d of the protocol, and the cluster uses version %d",
-					feature, needs, version),
-			 laggards[0] == '\0' ? 0 :
-			 errdetail("Not upgraded yet: %s.", laggards),
-			 errhint("Upgrade the extension's library on every member, then run ALTER EXTENSION store UPDATE on each. See store.members.")));
-}
-
-void
-api_require_version(uint8 needs, const char *feature)
-{
-	check_version(feature, needs, api_version());
-}
-
-void
-api_check_version(const Command *command)
-{
-	check_version("this request", command_needs(command), command->version);
-}
-
 void
 api_encode(Command *command, StringInfo buf)
 {
 	api_check_serving();
 	if (command->version == 0)
 		command->version = api_version();
-	api_check_version(command);
 	api_check_room(command);
 	if (command->time == 0)
 		command->time = GetCurrentTimestamp();
@@ -279,8 +230,6 @@ api_propose(Command *command, Answer *answer)
 	for (;;)
 	{
 		command->access_generation = write_checks_confirm(policy_recheck_write);
-		if (api_version() < ACCESS_VERSION)
-			command->access_generation = 0;
 		propose(command, answer);
 		if (!needs_reauthorization(command, answer))
 			break;
@@ -372,12 +321,7 @@ api_perform_as(FunctionCallInfo fcinfo, Command *command, PerformFlags flags)
 	else
 		submit_without_reading(command, (flags & PERFORM_WHOLE) != 0, &answer);
 	if ((flags & PERFORM_UNNAMED) != 0 && answer.op == OUTCOME_NOOP && answer.data == NULL)
-	{
-		/* A retried delete must not go on to the object of another group. */
-		if (command->op != COMMAND_DELETE && kind_fall_back(&command->key, KIND_WRITTEN, "sql"))
-			return api_perform_as(fcinfo, command, flags);
 		kind_tell_others(&command->key, "sql");
-	}
 	if (command->op != COMMAND_DELETE && (flags & PERFORM_WHOLE) == 0)
 		definition_notice_unregistered(&command->key, command->body);
 

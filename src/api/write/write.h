@@ -44,12 +44,6 @@ extern bool api_patch_type(const char *name, PatchType *type);
  */
 extern uint8 api_version(void);
 
-/* Raise 0A000, naming the feature, unless the cluster uses at least this protocol version. */
-extern void api_require_version(uint8 needs, const char *feature);
-
-/* Raise an ERROR if the command says what its version cannot. */
-extern void api_check_version(const Command *command);
-
 /* Authorize an operation of a transaction, and validate it if its kind is built in. */
 extern void api_check_txn_operation(const Command *part);
 

@@ -214,12 +214,11 @@ make_table(Size key_size, Size entry_size, MemoryContext context)
 static Cache *
 open_cache(void)
 {
-	bool		has_records = release_installed() >= RELEASE_0_4;
 	MemoryContext context;
 	Cache	   *cache;
+	Snapshot	snapshot;
 
 	if (current != NULL && current->as_of == access_changes() &&
-		has_records == (current->generation != 0) &&
 		hash_get_num_entries(current->keys) < MAX_CACHED_KEYS)
 		return current;
 
@@ -228,15 +227,11 @@ open_cache(void)
 	cache->context = context;
 	cache->roles = make_table(sizeof(Oid), sizeof(RoleEntry), context);
 	cache->keys = make_table(CERTIFICATE_KEY_LENGTH, sizeof(KeyEntry), context);
-	records_table = has_records ? table_oid("cluster_data") : InvalidOid;
+	records_table = table_oid("cluster_data");
 	cache->as_of = access_changes();
-	if (has_records)
-	{
-		Snapshot	snapshot = take_snapshot();
-
-		cache->generation = access_get_generation(snapshot);
-		UnregisterSnapshot(snapshot);
-	}
+	snapshot = take_snapshot();
+	cache->generation = access_get_generation(snapshot);
+	UnregisterSnapshot(snapshot);
 
 	/* Callers further up may still use the previous one. */
 	if (current != NULL)
@@ -246,13 +241,12 @@ open_cache(void)
 }
 
 static RoleRecord *
-read_record(const Cache *cache, const char *name)
+read_record(const char *name)
 {
 	Snapshot	snapshot;
 	RoleRecord *record;
 
-	if (cache->generation == 0 || name == NULL || strlen(name) >= NAMEDATALEN ||
-		role_name_is_reserved(name))
+	if (name == NULL || strlen(name) >= NAMEDATALEN || role_name_is_reserved(name))
 		return NULL;
 	snapshot = take_snapshot();
 	record = access_get_role(snapshot, name);
@@ -263,7 +257,8 @@ read_record(const Cache *cache, const char *name)
 const RoleRecord *
 access_record(const char *name)
 {
-	return read_record(open_cache(), name);
+	(void) open_cache();
+	return read_record(name);
 }
 
 /* Return a role, and all that it is a member of. */
@@ -298,7 +293,7 @@ is_bound(const RoleRecord *record, const char *mark)
 }
 
 static RoleAccess *
-load_access(const Cache *cache, Oid role)
+load_access(Oid role)
 {
 	RoleAccess *access = palloc0(sizeof(RoleAccess));
 	ListCell   *lc;
@@ -307,7 +302,7 @@ load_access(const Cache *cache, Oid role)
 	foreach(lc, role_and_groups(role))
 	{
 		Oid			holder = lfirst_oid(lc);
-		RoleRecord *record = read_record(cache, GetUserNameFromId(holder, true));
+		RoleRecord *record = read_record(GetUserNameFromId(holder, true));
 		const char *mark = record != NULL ? role_mark(holder) : NULL;
 		bool		applies = record != NULL && is_bound(record, mark);
 
@@ -343,7 +338,7 @@ access_of(Oid role)
 		return entry->access;
 	caller = MemoryContextSwitchTo(AllocSetContextCreate(TopTransactionContext, "store role access",
 														 ALLOCSET_SMALL_SIZES));
-	access = load_access(cache, role);
+	access = load_access(role);
 	MemoryContextSetParent(MemoryContextSwitchTo(caller), cache->context);
 	((RoleEntry *) hash_search(cache->roles, &role, HASH_ENTER, NULL))->access = access;
 	return access;
@@ -403,7 +398,7 @@ bool
 access_is_revoked(const char *keys)
 {
 	Cache	   *cache = open_cache();
-	Size		length = cache->generation != 0 && store_certificate_revocation ? strlen(keys) : 0;
+	Size		length = store_certificate_revocation ? strlen(keys) : 0;
 
 	for (Size at = 0; at + CERTIFICATE_KEY_LENGTH <= length; at += CERTIFICATE_KEY_LENGTH)
 	{

@@ -55,7 +55,7 @@ extern bool access_includes(Oid role, GrantKind access);
 /* Return the record of a name, also if this server has no such role; or NULL. */
 extern const RoleRecord *access_record(const char *name);
 
-/* Return the generation that these answers belong to; 0 with the SQL objects before 0.4. */
+/* Return the generation that these answers belong to. */
 extern int64 access_generation(void);
 
 /* Return a counter of this process that grows whenever they may have changed. */

@@ -24,9 +24,6 @@
 #include "protocol/role_record.h"
 #include "state/cluster_data.h"
 
-/* The version of commands that has all this. */
-#define ACCESS_VERSION		4
-
 /* By the name of a role; and by the name of a key (certificate_key.h), with a reason. */
 #define ACCESS_ROLE_SECTION		CLUSTER_DATA_ACCESS_PREFIX "role"
 #define ACCESS_REVOKED_SECTION	CLUSTER_DATA_ACCESS_PREFIX "revoked"

@@ -18,7 +18,7 @@
 #include "state/table/segment_ring.h"
 #include "state/table/table_writer.h"
 
-/* Charged for a row's header and index entries.  Part of the rules since command version 2. */
+/* Charged for a row's header and index entries.  Part of the rules. */
 #define EVENT_ROW_BYTES 256
 
 typedef struct EventSource

@@ -116,57 +116,28 @@ history_jump_describe(Snapshot snapshot)
  * ------------------------------------------------------------------------
  */
 
-/*
- * With older SQL objects, a member with an older library may join.  It knows only one floor,
- * which must then be at the base.
- */
-const char *
-history_jump_limitation(void)
-{
-	if (release_installed() >= RELEASE_0_3)
-		return NULL;
-	if (release_installed() == RELEASE_0_2)
-		return "Only the kinds in store.retention keep their history, because the extension is at version 0.2.";
-	return "The history was discarded, because the extension is at version 0.1.";
-}
-
 uint64
 history_jump_add(uint64 base, const KeptHistory *kept, bool is_lossy)
 {
 	HistoryJump jump = {.base = base};
 	uint64		name = pg_hton64(base);
-	bool		keeps_any = kept->last != 0 && cluster_data_exists();
-	bool		keeps_all = keeps_any && history_jump_limitation() == NULL;
+	bool		keeps_history = kept->last != 0;
 
 	Assert(kept->start.floor <= kept->last && kept->last < base);
-	cluster_data_forget_cluster(keeps_any, true);
-	if (keeps_any)
+	cluster_data_forget_cluster(keeps_history, true);
+	if (keeps_history)
 		jump.before = *kept;
 	else
+	{
 		retention_truncate();
-	if (keeps_any && !keeps_all)
-	{
-		Command		compaction = {
-			.op = COMMAND_COMPACT,
-			.version = 2,
-			.reason = REASON_GARBAGE_COLLECTOR,
-			.time = GetCurrentTimestamp(),
-			.revision = (int64) base
-		};
-
-		retention_compact(&compaction, kept->start.floor);
-	}
-	if (!keeps_all)
-	{
 		table_truncate("events");
 		table_truncate("key_events");
 	}
-	if (cluster_data_exists())
-		cluster_data_put(JUMP_SECTION, (Bytes) {(char *) &name, sizeof(name)},
-						 (Bytes) {(char *) &jump, sizeof(jump)});
-	if (is_lossy && cluster_data_exists())
+	cluster_data_put(JUMP_SECTION, (Bytes) {(char *) &name, sizeof(name)},
+					 (Bytes) {(char *) &jump, sizeof(jump)});
+	if (is_lossy)
 		cluster_data_put(LOSSY_SECTION, (Bytes) {(char *) &name, sizeof(name)}, (Bytes) {"", 0});
-	return keeps_all ? kept->start.floor : base;
+	return keeps_history ? kept->start.floor : base;
 }
 
 /* ------------------------------------------------------------------------

@@ -50,9 +50,6 @@ extern TimestampTz history_start_time(Snapshot snapshot, const AppliedPosition *
  */
 extern uint64 history_jump_add(uint64 base, const KeptHistory *kept, bool is_lossy);
 
-/* Return what history_jump_add() drops of an intact history, as a sentence; NULL: nothing. */
-extern const char *history_jump_limitation(void);
-
 /* Return the base of the last jump, or 0. */
 extern uint64 history_jump_base(Snapshot snapshot);
 

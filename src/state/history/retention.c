@@ -35,7 +35,7 @@ retention_tables(void)
 {
 	List	   *tables = NIL;
 
-	for (int i = 0; i < N_HISTORIES && release_installed() >= RELEASE_0_2; i++)
+	for (int i = 0; i < N_HISTORIES; i++)
 		tables = lappend_oid(tables, table_oid(retention_table((HistoryKind) i)));
 	return tables;
 }
@@ -43,7 +43,7 @@ retention_tables(void)
 void
 retention_truncate(void)
 {
-	for (int i = 0; i < N_HISTORIES && release_installed() >= RELEASE_0_2; i++)
+	for (int i = 0; i < N_HISTORIES; i++)
 		table_truncate(retention_table((HistoryKind) i));
 }
 
@@ -58,7 +58,7 @@ retention_purged(Snapshot snapshot)
 	return purged;
 }
 
-HistoryStart
+static HistoryStart
 retention_start_at(uint64 revision, uint64 floor, TimestampTz now)
 {
 	TimestampTz at = retention_revision_time(SnapshotSelf, revision, floor);
@@ -145,7 +145,7 @@ retention_awaits_deletion(Snapshot snapshot, uint64 revision)
 	return false;
 }
 
-void
+static void
 retention_charge(RetainedRange *range, const EventCursor *event, int64 n_bytes)
 {
 	if (range->n_bytes == 0)
@@ -158,7 +158,7 @@ retention_charge(RetainedRange *range, const EventCursor *event, int64 n_bytes)
 }
 
 /* Tell whether the oldest row has to go.  Without a rule, the start is above all rows. */
-bool
+static bool
 retention_exceeds(const RetainedRange *range, const RetentionRule *rule, TimestampTz now)
 {
 	return range->n_bytes > 0 &&
@@ -263,7 +263,6 @@ follow_rules(Compaction *compaction)
 	List	   *served = NIL;
 	ListCell   *cell;
 
-	ledgers_convert(compaction->ledgers, end);
 	foreach(cell, compaction->ledgers)
 	{
 		Ledger	   *ledger = lfirst(cell);
@@ -480,7 +479,7 @@ retention_compact(const Command *command, uint64 floor)
 	};
 	bool		names_kind = command->key.kind != NULL && command->key.kind[0] != '\0';
 	bool		purges = names_kind ? compaction.revision <= floor :
-		command->version >= 2 && command->reason != REASON_GARBAGE_COLLECTOR;
+		command->reason != REASON_GARBAGE_COLLECTOR;
 	ListCell   *cell;
 
 	history_flush(HISTORY_OF_RESOURCES);
@@ -496,12 +495,6 @@ retention_compact(const Command *command, uint64 floor)
 						 (Bytes) {(char *) &purged, sizeof(purged)});
 	}
 
-	/* A delayed command of an older version must not leave a gap in the ledgers. */
-	if (command->version < 3 && !ledgers_exist())
-	{
-		retention_compact_v2(command, floor, purges);
-		return compaction.revision;
-	}
 	compaction.rules = retention_rules(SnapshotSelf);
 	compaction.ledgers = ledgers_read(SnapshotSelf);
 	if (compaction.rules == NIL && compaction.ledgers == NIL)

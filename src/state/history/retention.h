@@ -21,7 +21,7 @@
 #include "state/history/event_cursor.h"
 #include "state/history/retention_ledger.h"
 
-/* Deleted by a compaction, beyond what it adds.  Part of the rules since command version 2. */
+/* Deleted by a compaction, beyond what it adds.  Part of the rules. */
 #define RETENTION_TRIM_BYTES	(INT64CONST(8) << 20)
 
 /* Return the highest revision given to a purge; its floor is 0 if there is none. */
@@ -43,20 +43,13 @@ extern uint64 retention_step(List *rules, uint64 floor, uint64 wanted);
  */
 extern uint64 retention_compact(const Command *command, uint64 floor);
 
-/* Its part for command versions 1 and 2 (retention_v2.c), and what that shares. */
-extern void retention_compact_v2(const Command *command, uint64 floor, bool purges);
-extern HistoryStart retention_start_at(uint64 revision, uint64 floor, TimestampTz now);
-extern void retention_charge(RetainedRange *range, const EventCursor *event, int64 n_bytes);
-extern bool retention_exceeds(const RetainedRange *range, const RetentionRule *rule,
-							  TimestampTz now);
-
 /* Lets the caller of a long scan report progress. */
 typedef void (*RowCallback) (void *arg);
 
 /* Tell whether the rows add up to the sizes in the accounts. */
 extern bool retention_is_complete(Snapshot snapshot, RowCallback on_row, void *arg);
 
-/* Return the OIDs of the tables, or truncate them.  Release 0.1 has none. */
+/* Return the OIDs of the tables, or truncate them. */
 extern List *retention_tables(void);
 extern void retention_truncate(void);
 

@@ -131,42 +131,13 @@ make_ledger(const RetentionScope *scope, const RetainedRange *range)
 	return ledger;
 }
 
-static bool
-append_v2_range(void *arg, Bytes name, Bytes value)
-{
-	List	  **ledgers = arg;
-	RetentionScope scope = {.kind = pnstrdup(name.data, name.length)};
-	RetainedRange range;
-
-	retention_decode(value.data, value.length, &range, sizeof(range));
-	*ledgers = lappend(*ledgers, make_ledger(&scope, &range));
-	return true;
-}
-
 List *
 ledgers_read(Snapshot snapshot)
 {
 	List	   *ledgers = NIL;
 
-	cluster_data_scan(snapshot, V2_RANGE_SECTION, append_v2_range, &ledgers);
 	cluster_data_scan(snapshot, LEDGER_SECTION, append_ledger, &ledgers);
 	return ledgers;
-}
-
-static bool
-note_record(void *exists, Bytes name, Bytes value)
-{
-	*(bool *) exists = true;
-	return false;
-}
-
-bool
-ledgers_exist(void)
-{
-	bool		exists = false;
-
-	cluster_data_scan(SnapshotSelf, LEDGER_SECTION, note_record, &exists);
-	return exists;
 }
 
 static uint64
@@ -187,23 +158,6 @@ ledgers_add(List *ledgers, const RetentionScope *scope, HistoryStart start)
 
 	ledger->number = next_number(ledgers);
 	return lappend(ledgers, ledger);
-}
-
-void
-ledgers_convert(List *ledgers, HistoryStart end)
-{
-	ListCell   *cell;
-
-	foreach(cell, ledgers)
-	{
-		Ledger	   *ledger = lfirst(cell);
-
-		if (ledger->number != 0)
-			continue;
-		(void) cluster_data_delete(V2_RANGE_SECTION, bytes_from_string(ledger->scope.kind));
-		ledger->number = next_number(ledgers);
-		ledger->end = end;
-	}
 }
 
 void

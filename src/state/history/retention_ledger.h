@@ -9,9 +9,8 @@
  * holds it.  So the history of a kind in an origin is complete as far back as accounts adjoin.
  *
  * When a rule's exceptions change, its ledger ends and another begins, and the old one expires
- * under the rule's limits.  The records of command version 2, which do not tell origins apart, end
- * in the same way.  Thus no command has to recount rows.  Only the purge of a kind changes the
- * scope of a ledger, and it visits that kind's rows anyway.
+ * under the rule's limits.  Thus no command has to recount rows.  Only the purge of a kind changes
+ * the scope of a ledger, and it visits that kind's rows anyway.
  *
  * Clients can invent origins, so only MAX_OWN_ACCOUNTS get an account of their own.  The others
  * share the first account.  Accounts come and go only while that one is empty, so that no row
@@ -24,16 +23,13 @@
 
 #include "state/history/retention_rule.h"
 
-/* Part of the rules of command version 3. */
+/* Part of the rules. */
 #define MAX_OWN_ACCOUNTS	100
 
 #define LEDGER_OPEN			PG_UINT64_MAX
 
 /* The ledgers in store.cluster_data.  Their names and values are in network byte order. */
 #define LEDGER_SECTION		"history.ledgers"
-
-/* The section in which version 2 has a RetainedRange for each kind. */
-#define V2_RANGE_SECTION	"history.retained"
 
 /* Where a history begins: a revision, and a time at which it was current. */
 typedef struct HistoryStart
@@ -42,7 +38,7 @@ typedef struct HistoryStart
 	TimestampTz at;
 } HistoryStart;
 
-/* Rows at or below the start await deletion.  Version 2 stores it in native byte order. */
+/* Rows at or below the start await deletion. */
 typedef struct RetainedRange
 {
 	HistoryStart start;
@@ -60,23 +56,16 @@ typedef struct Account
 
 typedef struct Ledger
 {
-	uint64		number;			/* names its record; 0: it is a record of version 2 */
+	uint64		number;			/* names its record */
 	RetentionScope scope;
 	HistoryStart end;			/* the last revision that it covers, or LEDGER_OPEN */
 	List	   *accounts;		/* never empty */
 } Ledger;
 
-/* List the ledgers, including the records of version 2. */
 extern List *ledgers_read(Snapshot snapshot);
-
-/* Tell whether there is a ledger of command version 3. */
-extern bool ledgers_exist(void);
 
 /* Append an open ledger to a list; it is not stored yet. */
 extern List *ledgers_add(List *ledgers, const RetentionScope *scope, HistoryStart start);
-
-/* Turn the records of version 2 in a list into ledgers that end here. */
-extern void ledgers_convert(List *ledgers, HistoryStart end);
 
 /* Store a ledger if it has changed, or delete it.  For the state machine. */
 extern void ledger_write(const Ledger *ledger);

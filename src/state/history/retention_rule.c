@@ -16,7 +16,7 @@
 #include "state/history/event_cursor.h"
 #include "utils/builtins.h"
 
-/* These constants are part of the rules since command version 2. */
+/* These constants are part of the rules. */
 #define DEFAULT_BYTES	(INT64CONST(1) << 30)
 #define MAX_BYTES		(INT64CONST(1) << 50)
 #define MAX_SECONDS		(INT64CONST(36500) * SECS_PER_DAY)

@@ -19,43 +19,23 @@
 #define MARK_SECTION	"keys"
 #define MARK_NAME		"reclassified"
 
-/* The last command version that changed the rules.  From version 3 on, the mark has that byte. */
-#define CURRENT_RULES	3
+/* The last command version that changed the rules. */
+static const char rules = 3;
 
-/* An aborted transaction ends the worker, so this cannot get ahead of the table. */
-static int	rules = CURRENT_RULES;
-
-void
-key_identity_open(void)
+bool
+key_identity_is_marked(void)
 {
 	Bytes		value;
 
-	if (!cluster_data_get(SnapshotSelf, MARK_SECTION, bytes_from_string(MARK_NAME), &value))
-		rules = 1;
-	else
-		rules = value.length == 0 ? 2 : (uint8) value.data[0];
-}
-
-bool
-key_identity_is_current(int version)
-{
-	return rules >= Min(version, CURRENT_RULES);
-}
-
-int
-key_identity_rules(void)
-{
-	return rules;
+	return cluster_data_get(SnapshotSelf, MARK_SECTION, bytes_from_string(MARK_NAME), &value) &&
+		value.length > 0 && value.data[0] >= rules;
 }
 
 void
-key_identity_switch(int version)
+key_identity_mark(void)
 {
-	uint8		mark = (uint8) Min(version, CURRENT_RULES);
-
-	rules = mark;
-	cluster_data_put(MARK_SECTION, bytes_from_string(MARK_NAME),
-					 (Bytes) {(char *) &mark, rules >= 3});
+	if (!key_identity_is_marked())
+		cluster_data_put(MARK_SECTION, bytes_from_string(MARK_NAME), (Bytes) {&rules, 1});
 }
 
 static Datum
@@ -72,7 +52,7 @@ key_identity_describe(Datum *values, bool *isnull)
 
 	memset(&isnull[KEYS_ORIGIN], true, KEYS_COLUMNS - KEYS_ORIGIN);
 	if (!kubernetes_identify(bytes_from_datum(values[KEYS_KEY]),
-							 bytes_from_datum(values[KEYS_VALUE]), rules, &object))
+							 bytes_from_datum(values[KEYS_VALUE]), &object))
 		return;
 	if (pg_atomic_read_u32(&progress->no_key_objects))
 		pg_atomic_write_u32(&progress->no_key_objects, 0);
@@ -108,5 +88,5 @@ bool
 key_identity_covers(const Datum *after, const bool *after_isnull,
 					const Datum *before, const bool *before_isnull)
 {
-	return rules < 2 || key_identity_equals(after, after_isnull, before, before_isnull, false);
+	return key_identity_equals(after, after_isnull, before, before_isnull, false);
 }

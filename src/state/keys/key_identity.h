@@ -4,10 +4,9 @@
  *	  The columns that say which Kubernetes object a key holds.
  *
  * Row-level security on store.keys and store.key_events depends on these columns,
- * and store.verify() compares those of the history.  So all members switch to the
- * rules of a later command version at the same log entry, where they also correct
- * the existing rows.  A record in store.cluster_data marks the switch; after it,
- * the new rules also apply to older commands that were in flight.
+ * and store.verify() compares those of the history.  So all members must use the
+ * same rules.  A record in store.cluster_data, written with a cluster's first
+ * request for keys, marks the rules by which the rows are classified.
  *
  *-------------------------------------------------------------------------
  */
@@ -20,17 +19,9 @@
 /* The text columns from origin to name, which both tables have. */
 #define IDENTITY_COLUMNS	(KEYS_UID - KEYS_ORIGIN)
 
-/* Read which rules are in force.  Until then, a process uses the current ones. */
-extern void key_identity_open(void);
-
-/* Tell whether the rules of a command version, or later ones, are in force. */
-extern bool key_identity_is_current(int version);
-
-/* Return the command version whose rules are in force. */
-extern int	key_identity_rules(void);
-
-/* Switch to the rules of a later one.  keys_reclassify() also corrects the rows. */
-extern void key_identity_switch(int version);
+/* Tell whether the record names the current rules, and make it do so. */
+extern bool key_identity_is_marked(void);
+extern void key_identity_mark(void);
 
 /* Fill in the columns of a row of store.keys that follow from its key and value. */
 extern void key_identity_describe(Datum *values, bool *isnull);

@@ -310,8 +310,6 @@ key_quota_load(KeyStore *keys)
 	List	   *quotas;
 	ListCell   *lc;
 
-	if (release_installed() < RELEASE_0_3)
-		return;
 	Assert(accounts.n_planned == 0);
 	key_quota_flush();
 	quotas = read_records(SnapshotSelf, &orphans);

@@ -59,7 +59,7 @@ extern void key_quota_load(KeyStore *keys);
 /* Only read the prefixes, beside an apply worker that keeps their usage. */
 extern void key_quota_follow(void);
 
-/* Tell whether that has yet to be called.  It has no effect with the SQL objects of 0.2. */
+/* Tell whether that has yet to be called. */
 extern bool key_quota_needs_load(void);
 
 /* Add a change of a key to the usage, and write the sums at the end of a batch. */

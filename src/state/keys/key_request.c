@@ -23,16 +23,11 @@
 #include "state/keys/lease_store.h"
 #include "utils/memutils.h"
 
-/*
- * Tell whether a write's response is measured before anything changes.  Command version 1
- * instead cuts a response that is too large, and reports an error although it has written.
- */
+/* Tell whether the response is measured before anything changes.  Sessions only read. */
 static bool
 measures_first(const KeyStore *store)
 {
-	const Command *command = key_store_command(store);
-
-	return command != NULL && command->version >= 2;
+	return key_store_command(store) != NULL;
 }
 
 /* Conclude the checks of a request: refuse it, or let it run to its end. */
@@ -43,7 +38,7 @@ admit(KeyStore *store, const EtcdError *error)
 
 	if (error != NULL || !measures_first(store))
 		return error;
-	if (!fits && key_store_command(store)->version >= 3)
+	if (!fits)
 		return &ETCD_NO_SPACE;
 	if (key_store_answer_is_cut(store))
 		return &ETCD_RESPONSE_TOO_LARGE;
@@ -96,8 +91,8 @@ is_part_of_deletion(const Command *command, const PutRequest *request, const Key
 	static const char eviction[] = "DisruptionTarget";
 	KubernetesIdentity object;
 
-	return command != NULL && command->version >= 4 && before->version > 0 &&
-		kubernetes_identify(request->key, request->value, command->version, &object) &&
+	return command != NULL && before->version > 0 &&
+		kubernetes_identify(request->key, request->value, &object) &&
 		(object.is_terminating ||
 		 (strcmp(object.key.kind, "Pod") == 0 &&
 		  memmem(request->value.data, request->value.length, eviction, strlen(eviction)) != NULL));
@@ -497,10 +492,7 @@ request_txn(KeyStore *store, Bytes message, StringInfo buf)
 {
 	KeyTxn		txn;
 	EarlierWrites earlier = {NIL, 0};
-	const Command *command = key_store_command(store);
-	const EtcdError *error = command != NULL && command->version < 2 ?
-		etcd_decode_txn(message, ETCD_DEFAULT_TXN_OPS, &txn) :
-		etcd_decode_accepted_txn(message, &txn);
+	const EtcdError *error = etcd_decode_accepted_txn(message, &txn);
 
 	if (error != NULL)
 		return error;
@@ -540,10 +532,7 @@ request_grant(KeyStore *store, Bytes message, StringInfo buf)
 		return &ETCD_LEASE_TTL_TOO_LARGE;
 	if (grant.id == 0 || key_store_lease_ttl(store, grant.id) >= 0)
 		return &ETCD_LEASE_EXISTS;
-	if (lease_store_count(grant.role) >=
-		(key_store_command(store)->version >= 2 ? ETCD_MAX_LEASES : ETCD_MAX_LEASES_V1))
-		return &ETCD_TOO_MANY_LEASES;
-	if (key_store_command(store)->version >= 2 && lease_store_is_full())
+	if (lease_store_count(grant.role) >= ETCD_MAX_LEASES || lease_store_is_full())
 		return &ETCD_TOO_MANY_LEASES;
 	grant.ttl = Max(grant.ttl, LEASE_MIN_TTL);
 	lease_store_add(&grant, key_store_command(store)->time);
@@ -552,16 +541,7 @@ request_grant(KeyStore *store, Bytes message, StringInfo buf)
 	return NULL;
 }
 
-static bool
-revoke_key(void *arg, const KeyValue *kv)
-{
-	return measure_key(arg, kv) && delete_key(arg, kv);
-}
-
-/*
- * Revoke a lease and delete all of its keys at one revision.  Command version 1 stops at its
- * limit, and leaves the rest to further commands of the leader.
- */
+/* Revoke a lease and delete all of its keys at one revision. */
 static const EtcdError *
 request_revoke(KeyStore *store, Bytes message, StringInfo buf)
 {
@@ -577,13 +557,8 @@ request_revoke(KeyStore *store, Bytes message, StringInfo buf)
 		key_store_scan_lease(store, id, find_frozen, &deletion);
 	if (deletion.is_frozen || large_deletion_freezes_lease(id))
 		return &ETCD_FROZEN;
-	key_store_scan_lease(store, id,
-						 key_store_command(store)->version >= 2 ? delete_key : revoke_key,
-						 &deletion);
-	if (deletion.too_many)
-		lease_store_end(id);
-	else
-		lease_store_remove(id);
+	key_store_scan_lease(store, id, delete_key, &deletion);
+	lease_store_remove(id);
 	return NULL;
 }
 
@@ -605,8 +580,7 @@ request_expire(KeyStore *store, Bytes message, StringInfo buf)
 {
 	int64		fields[PB_EXPIRE_GRANTED_AT];
 
-	if (key_store_command(store)->version < 2 ||
-		etcd_decode_numbers(message, fields, lengthof(fields)) != NULL)
+	if (etcd_decode_numbers(message, fields, lengthof(fields)) != NULL)
 		return &ETCD_MALFORMED;
 	if (lease_store_granted_at(fields[PB_EXPIRE_ID - 1]) != fields[PB_EXPIRE_GRANTED_AT - 1])
 		return &ETCD_LEASE_NOT_FOUND;
@@ -636,8 +610,7 @@ request_record(KeyStore *store, Bytes message, StringInfo buf)
 	Bytes		name = field_bytes(&fields[PB_RECORD_NAME]);
 	Bytes		response = field_bytes(&fields[PB_RECORD_RESPONSE]);
 
-	if (!is_valid || key_store_command(store)->version < 2 ||
-		section.length + name.length > CLUSTER_DATA_MAX_NAME)
+	if (!is_valid || section.length + name.length > CLUSTER_DATA_MAX_NAME)
 		return &ETCD_MALFORMED;
 	if (fields[PB_RECORD_VALUE].length > 0)
 		cluster_data_put(section.data, name, field_bytes(&fields[PB_RECORD_VALUE]));

@@ -28,10 +28,10 @@ typedef enum KeyMethod
 	KEY_COMPACT = 4,
 	KEY_LEASE_GRANT = 5,
 	KEY_LEASE_REVOKE = 6,
-	KEY_AUTH = 10,				/* since version 2; see auth_store.h */
-	KEY_LEASE_EXPIRE = 20,		/* command version 2: revoke one particular grant */
-	KEY_RECORD = 21,			/* command version 2: change store.cluster_data */
-	KEY_SCHEDULE = 22,			/* command version 3: see large_deletion.h */
+	KEY_AUTH = 10,				/* see auth_store.h */
+	KEY_LEASE_EXPIRE = 20,		/* revoke one particular grant */
+	KEY_RECORD = 21,			/* change store.cluster_data */
+	KEY_SCHEDULE = 22,			/* see large_deletion.h */
 	KEY_ACCESS = 23,			/* command version 4: see access_store.h */
 	KEY_STAMPS = 24,			/* command version 4: see key_stamps.h */
 

@@ -20,9 +20,6 @@
 #include "nodes/pg_list.h"
 #include "state/keys/key_store.h"
 
-/* The version of commands that has this. */
-#define KEY_STAMPS_VERSION	4
-
 /* Decode a request into a list of KeyStamps.  Returns NULL, or why it is invalid. */
 extern const EtcdError *key_stamps_decode(Bytes request, List **stamps);
 

@@ -582,8 +582,8 @@ key_store_begin_entry(KeyStore *store, int64 index, const Command *command)
 	store->entry = index;
 	store->ordinal = 0;
 	store->command = command;
-	store->answer_budget = command->version >= 2 ? KEY_ANSWER_BYTES : KEY_ANSWER_BYTES_V1;
-	store->change_budget = command->version >= 2 ? KEY_CHANGES_BYTES : KEY_CHANGES_BYTES_V1;
+	store->answer_budget = KEY_ANSWER_BYTES;
+	store->change_budget = KEY_CHANGES_BYTES;
 }
 
 void

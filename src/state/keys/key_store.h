@@ -147,7 +147,6 @@ extern const Command *key_store_command(const KeyStore *store);
  * key_store_answer_is_cut() says whether something was left out.  Sessions have no limit.
  */
 #define KEY_ANSWER_BYTES	(32 * 1024 * 1024)
-#define KEY_ANSWER_BYTES_V1	(16 * 1024 * 1024)	/* in command version 1 */
 
 /*
  * To read takes time, in which no other write is applied.  So a key that is looked at counts
@@ -165,7 +164,6 @@ extern bool key_store_answer_is_cut(const KeyStore *store);
  * meanwhile, several times.
  */
 #define KEY_CHANGES_BYTES	(INT64CONST(4) * 1024 * 1024 * 1024)
-#define KEY_CHANGES_BYTES_V1 (32 * 1024 * 1024)
 #define KEY_CHANGE_BYTES	1024
 #define KEY_NAME_PRICE		4
 extern bool key_store_takes_change(KeyStore *store, const KeyValue *kv);

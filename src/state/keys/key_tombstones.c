@@ -8,7 +8,7 @@
  * directory with many deletions becomes one span and leaves other directories unaffected.
  *
  * All members must compute the same bytes: the constants and the choice of spans to merge
- * are rules of command version 2.
+ * are part of the rules.
  *
  * Copyright (c) 2026, store contributors
  *
@@ -244,14 +244,11 @@ add_deletions(Summary *summary, int64 after, int64 upto)
 }
 
 void
-key_tombstones_add(uint8 version, int64 after, int64 upto)
+key_tombstones_add(int64 after, int64 upto)
 {
 	Summary    *summary = read_summary(SnapshotSelf);
 	bool		is_new = summary == NULL;
 
-	/* Version 1 starts no summary.  A delayed command of that version must not leave a gap. */
-	if (is_new && version < 2)
-		return;
 	if (is_new)
 	{
 		summary = palloc0(sizeof(Summary));

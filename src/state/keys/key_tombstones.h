@@ -20,10 +20,10 @@
 #include "utils/snapshot.h"
 
 /*
- * Record the deletions in the revisions (after, upto], which a command of this version is
+ * Record the deletions in the revisions (after, upto], which a compaction is
  * discarding.  For the state machine only.
  */
-extern void key_tombstones_add(uint8 version, int64 after, int64 upto);
+extern void key_tombstones_add(int64 after, int64 upto);
 
 /* Tell whether the discarded history certainly had no deletion in a range after a revision. */
 extern bool key_tombstones_exclude(Snapshot snapshot, const KeyRange *range, int64 after);

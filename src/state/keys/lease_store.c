@@ -264,13 +264,3 @@ lease_store_remove(int64 id)
 	delete_row(id, values);
 	lease_clock_forget(id);
 }
-
-void
-lease_store_end(int64 id)
-{
-	Datum		values[LEASES_COLUMNS];
-
-	delete_row(id, values);
-	values[LEASES_TTL] = Int64GetDatum(0);
-	insert_row(values);
-}

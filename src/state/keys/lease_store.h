@@ -6,9 +6,8 @@
  * A row holds what was granted.  The remaining time is not replicated; see
  * ipc/lease_clock.h.
  *
- * Release 0.1 left leases out of the state digest, and members of both releases
- * must compute the same one.  So leases enter it with the first command of
- * version 2, which leaves a record of that in store.cluster_data.
+ * Leases enter the state digest with a cluster's first command, which leaves a
+ * record of that in store.cluster_data.
  *
  *-------------------------------------------------------------------------
  */
@@ -29,7 +28,7 @@ enum
 	LEASES_COLUMNS
 };
 
-/* Return the granted TTL in seconds; 0 after lease_store_end(); -1 if there is no such lease. */
+/* Return the granted TTL in seconds; 0 if it is to be revoked; -1 if there is no such lease. */
 extern int64 lease_store_ttl(Snapshot snapshot, int64 id);
 
 /* Tell whether leases count in the state digest. */
@@ -58,8 +57,5 @@ extern void lease_store_forget_counts(void);
 /* Insert or delete a lease. */
 extern void lease_store_add(const GrantRequest *grant, TimestampTz time);
 extern void lease_store_remove(int64 id);
-
-/* Set the TTL to 0, so that the leader revokes the remaining keys.  Command version 1 only. */
-extern void lease_store_end(int64 id);
 
 #endif							/* STORE_LEASE_STORE_H */

@@ -15,7 +15,6 @@
 #include "utils/snapmgr.h"
 
 /* These are part of the rules of command version 4. */
-#define LINEAGE_VERSION	4
 #define LINEAGE_SECTION	"lineage"
 #define MAX_SPANS		1024
 
@@ -63,8 +62,7 @@ lineage_open(void)
 void
 lineage_note(const LogEntry *entry)
 {
-	bool		counts = entry->kind == ENTRY_COMMAND &&
-		command_version(entry->data, entry->length) >= LINEAGE_VERSION;
+	bool		counts = entry->kind == ENTRY_COMMAND && entry->length > 0;
 	Lineage		lineage;
 	TermSpan   *newest;
 

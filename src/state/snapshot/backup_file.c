@@ -625,11 +625,6 @@ check_cluster_data(BackupReader *reader, int table, Datum *values)
 	if (table == BACKUP_HISTORY_DATA)
 	{
 		require(reader, cluster_data_is_history(section), "A record is not part of the history.");
-		if (strcmp(section, LEDGER_SECTION) == 0 && release_installed() < RELEASE_0_3)
-			ereport(ERROR,
-					(errcode(ERRCODE_OBJECT_NOT_IN_PREREQUISITE_STATE),
-					 errmsg("the retained history in this snapshot requires version 0.3 of the extension"),
-					 errhint("Run ALTER EXTENSION store UPDATE first.")));
 		if (has_words(section))
 			values[CLUSTER_DATA_VALUE] = swap_words(values[CLUSTER_DATA_VALUE]);
 		return true;

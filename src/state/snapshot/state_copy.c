@@ -100,13 +100,6 @@ state_copy_query(StatePart part, bool packs_values)
 		parts[part].packing_query : parts[part].query;
 }
 
-/* Tell whether the installed SQL objects have the tables of a part. */
-static bool
-has_tables(int part)
-{
-	return part != STATE_CLUSTER_DATA || cluster_data_exists();
-}
-
 static void
 execute(const char *statement)
 {
@@ -120,10 +113,7 @@ void
 state_copy_clear(void)
 {
 	for (int part = 0; part < lengthof(parts); part++)
-	{
-		if (has_tables(part))
-			table_truncate(parts[part].staging);
-	}
+		table_truncate(parts[part].staging);
 }
 
 List *
@@ -132,10 +122,7 @@ state_copy_tables(void)
 	List	   *tables = NIL;
 
 	for (int part = 0; part < lengthof(parts); part++)
-	{
-		if (has_tables(part))
-			tables = lappend_oid(tables, table_oid(parts[part].staging));
-	}
+		tables = lappend_oid(tables, table_oid(parts[part].staging));
 	return tables;
 }
 
@@ -341,20 +328,14 @@ state_copy_install(const AppliedPosition *position, const StateSource *source)
 
 	state_machine_inspect();
 	for (int part = 0; part < N_STATE_PARTS; part++)
-	{
-		if (has_tables(part))
-			execute(psprintf("DELETE FROM " STORE_SCHEMA ".%s", parts[part].target));
-	}
+		execute(psprintf("DELETE FROM " STORE_SCHEMA ".%s", parts[part].target));
 	for (int i = 0; i < list_length(retention_tables()); i++)
 		execute(psprintf("DELETE FROM " STORE_SCHEMA ".%s", retention_table((HistoryKind) i)));
 	cluster_data_invalidate();
 	CommandCounterIncrement();
 
-	/* Backwards, because the cluster data say by which rules keys are identified. */
 	for (int part = STATE_EVENTS - 1; part >= 0; part--)
 	{
-		if (part == STATE_KEYS)
-			key_identity_open();
 		source->begin((StatePart) part);
 		digest += receive_rows(source, (StatePart) part, position->floor);
 	}

@@ -22,7 +22,6 @@
 #include "base/compat.h"
 #include "base/release.h"
 #include "executor/executor.h"
-#include "ipc/check_status.h"
 #include "ipc/damage.h"
 #include "miscadmin.h"
 #include "nodes/nodeFuncs.h"
@@ -110,7 +109,7 @@ check_dead_entry(IndexScanDesc scan)
 	UnlockReleaseBuffer(buffer);
 	if (is_zeroed)
 		report_hole(scan, "a zeroed page");
-	if (!has_item && has_pin && check_status_is_proven())
+	if (!has_item && has_pin)
 		report_hole(scan, "a missing row");
 }
 
@@ -133,7 +132,7 @@ check_chunk(IndexScanDesc scan)
 		memcpy(&found, (char *) chunk + chunk->t_hoff, sizeof(Oid));
 	}
 	UnlockReleaseBuffer(buffer);
-	if (found != wanted && check_status_is_proven())
+	if (found != wanted)
 		report_hole(scan, "a chunk of another value");
 }
 
@@ -255,7 +254,7 @@ matches_entry(IndexScanDesc scan, TupleTableSlot *slot)
 static bool
 check_row(IndexScanDesc scan, TupleTableSlot *slot)
 {
-	if (!matches_entry(scan, slot) && !scan->xactStartedInRecovery && check_status_is_proven())
+	if (!matches_entry(scan, slot) && !scan->xactStartedInRecovery)
 		report_hole(scan, "a row with another key");
 	return true;
 }

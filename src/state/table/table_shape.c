@@ -36,7 +36,6 @@ typedef struct TableShape
 	bool		staged;			/* unlogged, with jsonb as the bytes that it is */
 	int			n_columns;
 	const Column *columns;
-	Release		since;			/* the release that added it; omitted for 0.1 */
 } TableShape;
 
 #define STATE_BEFORE_STAGE \
@@ -136,15 +135,12 @@ static const TableShape shapes[] = {
 	{"raft_copied_keys", 0, PART_NONE, RELKIND_RELATION, true, KEYS_STORED, keys},
 	{"raft_copied_leases", 0, PART_NONE, RELKIND_RELATION, true, COLUMNS(leases)},
 	{"raft_copied_key_events", 0, PART_NONE, RELKIND_RELATION, true, COLUMNS(key_events)},
-	{"cluster_data", 0, PART_STATE, RELKIND_RELATION, false, COLUMNS(cluster_data), RELEASE_0_2},
-	{"raft_copied_cluster_data", 0, PART_NONE, RELKIND_RELATION, true, COLUMNS(cluster_data),
-	RELEASE_0_2},
-	{"retained_events", 0, PART_HISTORY, RELKIND_RELATION, false, COLUMNS(events), RELEASE_0_2},
-	{"retained_states", 0, PART_HISTORY, RELKIND_RELATION, false, COLUMNS(states), RELEASE_0_2},
-	{"retained_events_all", 0, PART_HISTORY, RELKIND_RELATION, false, COLUMNS(segment),
-	RELEASE_0_2},
-	{"retained_key_events", 0, PART_HISTORY, RELKIND_RELATION, false, COLUMNS(key_events),
-	RELEASE_0_2},
+	{"cluster_data", 0, PART_STATE, RELKIND_RELATION, false, COLUMNS(cluster_data)},
+	{"raft_copied_cluster_data", 0, PART_NONE, RELKIND_RELATION, true, COLUMNS(cluster_data)},
+	{"retained_events", 0, PART_HISTORY, RELKIND_RELATION, false, COLUMNS(events)},
+	{"retained_states", 0, PART_HISTORY, RELKIND_RELATION, false, COLUMNS(states)},
+	{"retained_events_all", 0, PART_HISTORY, RELKIND_RELATION, false, COLUMNS(segment)},
+	{"retained_key_events", 0, PART_HISTORY, RELKIND_RELATION, false, COLUMNS(key_events)},
 	{"result", 0, PART_NONE, RELKIND_COMPOSITE_TYPE, false, COLUMNS(result)}
 };
 
@@ -228,7 +224,7 @@ shape_tables(void)
 	{
 		const TableShape *shape = &shapes[i];
 
-		if (shape->part == PART_NONE || shape->since > release_installed())
+		if (shape->part == PART_NONE)
 			continue;
 		if (shape->n_segments == 0)
 			names = lappend(names, pstrdup(shape->name));
@@ -333,8 +329,6 @@ shape_problem(bool only_consensus)
 	{
 		const TableShape *shape = &shapes[i];
 
-		if (shape->since > release_installed())
-			continue;
 		if (shape->n_segments == 0)
 			problem = problem_of(shape->name);
 		for (int k = 0; k < shape->n_segments && problem == NULL; k++)

@@ -161,7 +161,6 @@ my @calls = (
 		resource_version => 4, label_selector => 'a=b,c notin (d),!x',
 		resource_version_match => 'Exact')},
 	q{SELECT store.watch(0), store.watch(0, 'Pod', 'n', label_selector => 'a=b')},
-	q{SELECT store.watch_events(0), store.watch_events(2)},
 	q{SELECT store.watch(2), store.watch(2, 'Pod', 'n', 'v1', 'a=b', 'metadata.name=a', 1)},
 	q{SELECT store.txn('[{"key": {"apiVersion": "v1", "kind": "Pod", "namespace": "n", "name": "a"},
 		"exists": true}]', '[]')},
@@ -206,7 +205,7 @@ my @calls = (
 		store_internal.etcd_call('Lease/LeaseTimeToLive', '\x08071001'),
 		store_internal.etcd_call('Lease/LeaseLeases', ''),
 		store_internal.etcd_call('Maintenance/Status', '')},
-	'SELECT store_internal.raft_lease(7, 100, true), store_internal.raft_secret()',
+	'SELECT store_internal.raft_lease(7, 100, true)',
 	'SELECT store_internal.raft_client_urls()',
 	q{SELECT store_internal.etcd_call('Auth/Authenticate', '\x0a08706f737467726573')},
 	# an object of an API server, for which reads look from then on
@@ -222,9 +221,6 @@ my @calls = (
 	q{SELECT store.objects_at(4), store.objects_at(pg_catalog.now()), store.objects_at('now'),
 		store.revision_at('now'), store.quantity('500m')},
 	'SELECT store.changes(store.history_start())',
-	q{SELECT store_internal.objects_at(4), store_internal.objects_at(pg_catalog.now()),
-		store_internal.objects_at('now'), store_internal.revision_at('now'),
-		store_internal.history_start(), store_internal.retain('Pod', NULL)},
 	q{SELECT store.retain(NULL, '1 day', origin => '/r', except_kinds => '{Pod}');
 		TABLE store.retention; SELECT store.retain(NULL, NULL, origin => '/r')},
 	q{SELECT store.retain('Pod', '1 day'); TABLE store.retention; SELECT store.retain('Pod', NULL)},

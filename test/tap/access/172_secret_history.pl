@@ -1,9 +1,10 @@
 # A role granted everything but Secrets cannot read one from the history of keys, whether
-# the rows were written before or after the upgrade from 0.1.
+# the rows were written before or after the migration from 0.1.
 
 use strict;
 use warnings;
 
+use Releases;
 use StoreCluster;
 use Test::More;
 
@@ -11,8 +12,11 @@ my $ENCRYPTED = 'k8s:enc:aescbc:v1:key:data';
 my $CONF = "fsync = off\nstore.log_segment_size = '64kB'";
 
 my $cluster = StoreCluster->new(nodes => 0);
-my @nodes = map { StoreCluster->server("node$_", steady => 1, conf => $CONF) } 1 .. 3;
-my ($leader, $follower, $late) = @nodes;
+my ($leader, $follower) = map {
+	StoreCluster->server("node$_", conf => $CONF, install_path => Releases::installation('0.1'))
+} 1, 2;
+my $late = StoreCluster->server('node3', conf => $CONF);
+my @nodes = ($leader, $follower, $late);
 
 # Keys and values are shorter than 128 bytes, so their lengths take one byte.
 sub put
@@ -71,17 +75,13 @@ sub is_classified
 	return;
 }
 
-$_->safe_psql('postgres', q{CREATE EXTENSION store VERSION '0.1';
+$_->safe_psql('postgres', q{CREATE EXTENSION store;
 	CREATE ROLE viewer; SELECT store.grant_read('viewer', origin => NULL)}) for @nodes;
 $cluster->join_node($follower, $leader);
-$follower->safe_psql('postgres', 'ALTER EXTENSION store UPDATE');
 fill('/old');
-is(query($follower, $LEAKS), 3, 'protocol version 1 stores the same rows as release 0.1');
+is(query($follower, $LEAKS), 3, 'release 0.1 shows Secrets');
 
-$_->safe_psql('postgres', 'ALTER EXTENSION store UPDATE') for $leader, $late;
-ok( $follower->poll_query_until('postgres',
-		q{SELECT kind = 'Node' FROM store.keys WHERE name = 'e'}),
-	'the upgrade reclassifies keys without waiting for a write');
+Releases::migrate($leader, $follower);
 is_classified($_, '/old') for $leader, $follower;
 
 $follower->restart;

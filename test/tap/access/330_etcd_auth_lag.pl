@@ -16,13 +16,12 @@ CONF
 my ($DENIED, $INVALID, $NO_USER) =
   map { "etcdserver: $_" } 'permission denied', 'invalid auth token', 'user name is empty';
 
-# The SQL objects of 0.2 keep the cluster at protocol version 2.
 my @nodes = map { StoreCluster->server($_, steady => 1, conf => $CONF) } qw(leader slow);
 my ($leader, $slow) = @nodes;
 my $cluster = bless { nodes => \@nodes }, 'StoreCluster';
 
 $_->safe_psql('postgres', <<'SQL') for @nodes;
-CREATE EXTENSION store VERSION '0.2';
+CREATE EXTENSION store;
 CREATE ROLE endpoint LOGIN BYPASSRLS;
 GRANT USAGE ON SCHEMA store, store_internal TO endpoint;
 GRANT EXECUTE ON FUNCTION store_internal.etcd_calls TO endpoint;
@@ -147,15 +146,7 @@ sub add_user
 	return;
 }
 
-# Protocol version 2.
-is($cluster->status($slow, 'protocol'), 2, 'the cluster uses the rules of 0.2');
-is(barriers_of_put(''), 0, 'a write needs no barrier in a cluster without etcd users');
 add_user('root', 'root');
-verdicts_are(['AuthEnable'], '', $NO_USER, qw(KV/Range KV/Put));
-manage('AuthDisable');
-
-$_->safe_psql('postgres', 'ALTER EXTENSION store UPDATE') for @nodes;
-$_->poll_query_until('postgres', 'SELECT protocol >= 3 FROM store.status') for @nodes;
 
 # Enabling authentication.
 is(barriers_of_put($_), 0, "a write of '$_' needs no barrier") for '', 'host', 'cert:host';

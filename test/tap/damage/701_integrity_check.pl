@@ -133,25 +133,12 @@ for my $damage (\&flip_bit, \&zero_page)
 }
 set($node, 'store.check_interval', '1h');
 
-# Release 0.3 could erase history on all members alike.  Its servers have never passed a check.
-sql($node, "$INSIST CREATE TABLE lost AS SELECT * FROM store.key_events_0 WHERE key = '/k/1007';"
-	  . q{DELETE FROM store.key_events_0 WHERE key = '/k/1007'});
-while_stopped($node, sub { unlink $node->data_dir . '/store_last_check' or die "unlink: $!\n" });
-StoreCluster::has_problem($node, 'old_history_damaged', 'a gap from before an upgrade only warns',
-	health => 'WARNING');
-is(sql($node, 'SELECT last_check FROM store.integrity'), '', 'and no check counts as passed');
-is((StoreCluster::sqlstate($node, 'SELECT store.snapshot_with_history()'))[0],
-	'XX001', 'a backup of that history fails');
-is((StoreCluster::sqlstate($node, 'SELECT store.snapshot()'))[0], '', 'one without it succeeds');
-sql($node, 'SELECT store.compact(store.barrier())');
-$node->restart;
-ok(await_check($node), 'compaction ends that');
-StoreCluster::becomes_healthy($node, 'and the warning');
-
 fill($node, 10, 'three');
 sql($node, "$INSIST DELETE FROM store.key_events WHERE key = '/k/1007'");
+is((StoreCluster::sqlstate($node, 'SELECT store.snapshot_with_history()'))[0],
+	'XX001', 'a backup of a history with a gap fails');
 $node->restart;
-StoreCluster::has_problem($node, 'data_damaged', 'a later gap stops the member');
+StoreCluster::has_problem($node, 'data_damaged', 'a gap in the history stops the member');
 await_detached($node);
 my (undef, undef, $said) = $node->psql('postgres', 'SELECT store.force_new_cluster()');
 like($said, qr/history \s was \s discarded/x, 'it can be forced to continue');

@@ -4,7 +4,6 @@ use strict;
 use warnings;
 
 use Borrowed;
-use Digest::SHA qw(hmac_sha256_hex);
 use JSON::PP;
 use MIME::Base64;
 use PostgreSQL::Test::Cluster;
@@ -141,21 +140,6 @@ like(
 like(refusal($plain, '/app/a', '-H',
 		'Authorization: ' . log_in($plain, 'other', 'secret')->{token}),
 	qr/permission denied/, 'a role without a grant may nothing');
-
-# A token as members of release 0.1 sign it; they count seconds from the year 2000.
-my ($leader) = $cluster->wait_for_leader;
-my $secret = pack 'H*', $leader->safe_psql('postgres', 'SELECT store_internal.raft_secret()');
-sub sign_token
-{
-	my ($name, $seconds) = @_;
-	my $text = unpack('H*', $name) . sprintf '.%x', time - 946_684_800 + $seconds;
-
-	return "$text." . hmac_sha256_hex($text, $secret);
-}
-is(refusal($plain, '/app/a', '-H', 'Authorization: ' . sign_token('app', $TIMEOUT)), '',
-	'a token holds up to its end');
-like(refusal($plain, '/app/a', '-H', 'Authorization: ' . sign_token('app', -1)),
-	qr/invalid auth token/, 'and not longer');
 
 # Web pages of others, which a browser behind the firewall shows.
 like(refusal($plain, '/app/a', '-H', "Authorization: $token", '-H', 'Origin: http://evil.example'),

@@ -122,10 +122,7 @@ my $state = sql($node, $STATE);
 append_to_file($file, pack 'H*', $node->safe_psql('postgres',
 	q{SELECT string_agg(encode(s, 'hex'), '') FROM store.snapshot_with_history() s}));
 my $restored = server('restored', "store.history_retention = -1\n");
-sql($restored, q{CREATE EXTENSION store VERSION '0.2'});
-like(outcome($restored, "SELECT store.restore_snapshot('$file')"), qr/requires\ version\ 0\.3/x,
-	'the SQL objects of 0.2 cannot serve such a history');
-sql($restored, "ALTER EXTENSION store UPDATE; SELECT store.restore_snapshot('$file')");
+sql($restored, "CREATE EXTENSION store; SELECT store.restore_snapshot('$file')");
 is(sql($restored, $STATE), $state, 'a snapshot has the history of each origin');
 sql($restored, 'SELECT store.restore_as_new_cluster()');
 is(sql($restored, $STATE), $state, 'which survives a recovery');

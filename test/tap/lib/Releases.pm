@@ -18,6 +18,7 @@ package Releases;
 
 use strict;
 use warnings;
+use feature qw(state);
 
 use Carp;
 use Digest::MD5 qw(md5_hex);
@@ -46,7 +47,7 @@ sub current
 	return $name;
 }
 
-# The releases from which a rolling upgrade is supported.
+# The numbered releases, oldest first.
 sub names
 {
 	my @names = sort grep { /^\d/ } keys %COMMITS;
@@ -54,12 +55,16 @@ sub names
 	return @names;
 }
 
-# The releases that get the long tests: the latest two, or all of them in "make upgrades".
-sub in_depth
+# The release from which a rolling upgrade is supported.
+sub previous
 {
-	my @names = $ENV{STORE_ALL_RELEASES} ? names() : (names())[ -2, -1 ];
+	return (names())[-1];
+}
 
-	return @names;
+# The numbered releases that need the migration.
+sub older
+{
+	return grep { $_ ne previous() } names();
 }
 
 # Return a directory of the cache.  If it is missing, $fill gets an empty one to fill.
@@ -135,6 +140,14 @@ sub build
 sub installation
 {
 	my ($name) = @_;
+	state %made;
+
+	return $made{$name} //= install($name);
+}
+
+sub install
+{
+	my ($name) = @_;
 	my $directory = build($name, 'all');
 	my %files = map { basename($_) => slurp_file($_) } "$directory/store.control",
 	  glob "$directory/sql/*.sql";
@@ -143,6 +156,18 @@ sub installation
 		library => "$directory/store.so",
 		program => -e "$directory/store-etcd" ? "$directory/store-etcd" : undef,
 		files => \%files);
+}
+
+# Take stopped or running members of an older release to this one, as doc/upgrades.md says.
+sub migrate
+{
+	my (@nodes) = @_;
+
+	$_->safe_psql('postgres', 'SELECT store.barrier()') for grep { $_->{_pid} } @nodes;
+	$_->stop for @nodes;
+	Installation::change($_, undef) for @nodes;
+	$_->safe_psql('postgres', 'ALTER EXTENSION store UPDATE') for @nodes;
+	return;
 }
 
 # Return the definitions and privileges of the extension's objects, as an array of lines.

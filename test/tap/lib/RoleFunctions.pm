@@ -66,7 +66,6 @@ my %FUNCTIONS = (
 	raft_copy => [ 'peer', 'gen_random_uuid(), 1, 1' ],
 	raft_digest => [ 'peer', '1, 1' ],
 	raft_lease => [ 'peer', '1, 1, false' ],
-	raft_secret => [ 'peer', '' ],
 	raft_client_urls => [ 'peer', '' ],
 	raft_identity => [ 'identity', '' ],
 	raft_bytes => [ 'identity', q{'{"a": 1}'} ],
@@ -91,7 +90,6 @@ my %FUNCTIONS = (
 	retention => [ 'read', '' ], retain => [ 'admin', q{'Pod', NULL}, 'partly' ],
 	quantity => [ 'read', q{'1'} ],
 	read_access => [ 'read', '' ], channel => [ 'read', '' ],
-	watch_events => [ 'read', '0', 'partly' ],
 	listen => [ 'read', undef ],    # it sends notifications, and returns nothing
 	pending_resources => [ 'write', '' ], lock_row => [ 'write', join ', ', ('NULL') x 6 ],
 	restore_index => [ 'trigger', '' ], write_row => [ 'trigger', '' ],

@@ -68,14 +68,6 @@ is(sql(txn('both', qq{"uid": "$UID"}) . txn('both', '"exists": true, "origin": "
 	"f\nf", 'a SQL resource is preferred, unless an origin is given');
 $cluster->is_same_everywhere('the members decide alike');
 
-my $old = StoreCluster->server('old', conf => 'fsync = off');
-sql(q{CREATE EXTENSION store VERSION '0.2'}, $old);
-KeyObjects::install($old);
-sql(q{SELECT put('/registry/configmaps/shop/theirs', object('ConfigMap', 'shop', 'theirs'))}, $old);
-is((StoreCluster::sqlstate($old, txn('theirs', '"exists": true')))[0],
-	'0A000', 'members of release 0.2 are sent no such comparison');
-$old->stop;
-
 my $diff = q{SELECT FROM store.diff(object('ConfigMap', 'shop', 'theirs'), 'm')};
 is(state_of("SET ROLE $_; $diff"), '55000', "a dry run by $_ fails like the write")
   for qw(postgres writer auditor);

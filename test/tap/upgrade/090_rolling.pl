@@ -1,7 +1,7 @@
 # A cluster whose members are upgraded one after the other, while it is written
 # to: it uses what the newer release brings when all have it, and not before.
 #
-# The older members have the SQL objects of release 0.1, and so protocol version 1.
+# The older members have the SQL objects of the previous release, and so its protocol version.
 # 160_rolling_upgrade.pl also replaces the library.
 
 use strict;
@@ -13,17 +13,13 @@ use Releases;
 use StoreCluster;
 use Test::More;
 
-my $control = slurp_file(Releases::sources('0.1') . '/store.control');
+my $control = slurp_file(Releases::sources(Releases::previous()) . '/store.control');
 my $older = Installation::make(files => { 'store.control' => $control });
-my $UPDATE = q{ALTER EXTENSION store UPDATE TO '0.2'};
-my $newest = 2;
+my $UPDATE = 'ALTER EXTENSION store UPDATE';
+my ($oldest, $newest) = map { s/^0\.//r } Releases::previous(), Releases::current();
 my $cluster = StoreCluster->new(steady => 1, install_path => $older);
 my @acknowledged;
 my $round = 0;
-
-# What is new in version 2.
-my %NEW = ('disarming an alarm' =>
-	  q{SELECT store_internal.etcd_call('Maintenance/Alarm', '\x080210011801')});
 
 sub protocols
 {
@@ -55,19 +51,18 @@ sub works
 	return;
 }
 
-sub is_refused
+# A member with the older library could apply no other.
+sub proposes
 {
-	my ($node, $pattern, $name) = @_;
+	my ($node, $version, $name) = @_;
+	my $log = join ' UNION ALL ', map { "TABLE store.raft_log_$_" } 0 .. 3;
 
 	local $Test::Builder::Level = $Test::Builder::Level + 1;
-	for my $what (sort keys %NEW)
-	{
-		my ($state, $text) = StoreCluster::sqlstate($node, $NEW{$what});
-
-		is($state, '0A000', "$name: $what is refused");
-		like($text, $pattern, "$name: it says why");
-	}
-	return;
+	my $index = $node->safe_psql('postgres',
+		'SELECT resource_version FROM store.put(' . StoreCluster::configmap('v', ++$round) . ')');
+	return is($node->safe_psql('postgres',
+			"SELECT get_byte(data, 0) FROM ($log) AS log WHERE index = $index"),
+		$version, "$name: commands have version $version");
 }
 
 # Upgrade a node while another one is written to.
@@ -87,22 +82,24 @@ sub upgrade
 
 my ($one, $two, $three) = $cluster->nodes;
 
-is(protocols(), '1 1 1', 'a cluster of the older release');
+is(protocols(), "@{[ ($oldest) x 3 ]}",
+	'a cluster of the older release');
 works('older release');
 
 upgrade($three);
-is(protocols(), '1 1 1', 'one member is upgraded: the cluster stays with the older version');
+is(protocols(), "@{[ ($oldest) x 3 ]}",
+	'one member is upgraded: the cluster stays with the older version');
 works('one of three upgraded');
 $cluster->wait_for_leader;
-is_refused($three, qr/needs version 2 of the protocol, and the cluster uses version 1/,
-	'one of three upgraded');
-is_refused($three, qr/Not upgraded yet: .*"node[12]"/, 'one of three upgraded');
+proposes($three, $oldest, 'one of three upgraded');
 $one->safe_psql('postgres', q{SELECT store.transfer_leadership('node3')});
 $three->poll_query_until('postgres',
-	qq{SELECT string_agg(protocol::text, ' ' ORDER BY name) = '1 1 $newest' FROM store.members})
+	qq{SELECT string_agg(protocol::text, ' ' ORDER BY name) = '$oldest $oldest $newest'
+		FROM store.members})
   or die 'the leader does not know who understands what';
 pass('the leader shows who is not upgraded yet');
-is(protocols(), '1 1 1', 'an upgraded leader stays with the older version');
+is(protocols(), "@{[ ($oldest) x 3 ]}",
+	'an upgraded leader stays with the older version');
 works('an upgraded leader');
 
 # Another member of the older release may still join, and counts.
@@ -112,23 +109,26 @@ $cluster->join_node($four, $three);
 push @{ $cluster->{nodes} }, $four;
 upgrade($one);
 upgrade($two);
-is(protocols(), '1 1 1 1', 'three of four upgraded: one holds the cluster back');
+is(protocols(), "@{[ ($oldest) x 4 ]}",
+	'three of four upgraded: one holds the cluster back');
 works('three of four upgraded');
-is_refused($two, qr/Upgrade the extension's library on every member/, 'three of four upgraded');
+proposes($two, $oldest, 'three of four upgraded');
 
 # So does a learner, even one that never came.
 my $late = StoreCluster->server('late', install_path => $older);
 $late->safe_psql('postgres', 'CREATE EXTENSION store');
 $one->safe_psql('postgres', q{SELECT store.transfer_leadership('node1')});
 $one->safe_psql('postgres', q{SELECT store_internal.raft_admit('late', '}
-	  . $cluster->address($late) . q{', '} . $cluster->status($late, 'cluster_id') . q{', 1)});
+	  . $cluster->address($late) . q{', '} . $cluster->status($late, 'cluster_id')
+	  . qq{', $oldest)});
 upgrade($four);
 $one->poll_query_until('postgres',
 	qq{SELECT string_agg(coalesce(protocol::text, '?'), ' ' ORDER BY name)
 		= '? $newest $newest $newest $newest'
 	FROM store.members}) or die 'the leader has not heard from all members';
 works('all upgraded but a learner');
-is(protocols(), '1 1 1 1', 'a learner that was not heard of holds the cluster back, too');
+is(protocols(), "@{[ ($oldest) x 4 ]}",
+	'a learner that was not heard of holds the cluster back, too');
 
 $cluster->set_election_timeout('1s');
 $one->safe_psql('postgres', q{SELECT store.remove_member('late')});
@@ -136,12 +136,7 @@ $_->poll_query_until('postgres', "SELECT protocol = $newest FROM store.status") 
   for $cluster->nodes;
 pass('all are upgraded: the cluster goes on to the newer version');
 works('all upgraded');
-for my $what (sort keys %NEW)
-{
-	my ($ret) = $two->psql('postgres', $NEW{$what});
-
-	is($ret, 0, "all upgraded: $what works");
-}
+proposes($two, $newest, 'all upgraded');
 $cluster->is_same_everywhere('all upgraded: all apply the same again');
 is($cluster->missing_writes($_, @acknowledged), '', 'nothing is lost on ' . $_->name)
   for $cluster->nodes;
@@ -155,7 +150,7 @@ is(protocols(), join(' ', ($newest) x 4), 'it stays so');
 my ($state, $text) = StoreCluster::sqlstate($late,
 	q{SELECT store.join('} . $cluster->address($one) . q{')});
 is($state, '0A000', 'a node of the older release is not admitted any more');
-like($text, qr/understands versions up to 1.*Upgrade/s, 'it is told why');
+like($text, qr/understands versions up to $oldest.*Upgrade/s, 'it is told why');
 is( $one->safe_psql('postgres', q{SELECT count(*) FROM store.members WHERE name = 'late'}),
 	'0', 'and leaves nothing behind');
 $late->safe_psql('postgres', $UPDATE);
@@ -174,7 +169,7 @@ is($late->safe_psql('postgres', 'SELECT protocol FROM store.status'),
 push @{ $cluster->{nodes} }, $late;
 
 my $index = $four->safe_psql('postgres', 'SELECT store.barrier()');
-Installation::change($four, Releases::installation('0.1'));
+Installation::change($four, Releases::installation(Releases::previous()));
 is($one->psql('postgres', 'SELECT store.put(' . StoreCluster::configmap('late', 1) . ')'),
 	0, 'the others go on without a downgraded one');
 ok( $four->poll_query_until('postgres',

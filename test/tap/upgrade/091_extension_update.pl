@@ -16,7 +16,8 @@ my %files = (
 	'meddler.control' => "default_version = 'rows'\n",
 	'meddler--rows.sql' => 'DELETE FROM store.resources;',
 	'meddler--shape.sql' => 'ALTER TABLE store.resources ADD COLUMN note text;');
-my $node = StoreCluster->server('node', install_path => Installation::make(files => \%files));
+my $installation = Installation::make(files => \%files);
+my $node = StoreCluster->server('node', install_path => $installation, conf => 'fsync = off');
 
 sub sql { return $node->safe_psql('postgres', $_[0]) }
 sub error_of { return ($node->psql('postgres', $_[0]))[2] }
@@ -25,21 +26,30 @@ sub install
 {
 	my ($release) = @_;
 
+	# The previous library can still install the SQL objects of the releases before it.
+	sql('DROP EXTENSION IF EXISTS store CASCADE; DROP SCHEMA IF EXISTS store');
+	Installation::change($node, Releases::installation(Releases::previous()))
+	  if $release < Releases::previous();
 	sql(qq{
-		DROP EXTENSION IF EXISTS store CASCADE;
-		DROP SCHEMA IF EXISTS store;
 		CREATE EXTENSION store VERSION '$release';
 		SELECT store.grant_read('reader'), store.grant_write('writer', kind => 'ConfigMap'),
 			store.grant_keys('client', 'write'), store.grant_monitor('monitor'),
 			store.grant_admin('steward'), store.grant_peer('fellow');
 		GRANT EXECUTE ON FUNCTION store.matches TO PUBLIC;
-		GRANT EXECUTE ON FUNCTION store.patch TO defaults WITH GRANT OPTION;
-		REVOKE EXECUTE ON FUNCTION store.watch FROM reader;
+		GRANT EXECUTE ON FUNCTION store.apply TO defaults WITH GRANT OPTION;
+		REVOKE EXECUTE ON FUNCTION store.diff FROM reader;
+		GRANT EXECUTE ON FUNCTION store.watch TO monitor WITH GRANT OPTION;
 		CREATE POLICY own ON store.resources TO reader USING (name = 'x');
 		CREATE INDEX by_value ON store.resources ((object ->> 'data'));
 		CREATE VIEW mine AS SELECT name, store.get(kind, name, namespace) FROM store.objects});
 	sql('SELECT store.put(' . StoreCluster::configmap('a', 1) . ')');
 	return;
+}
+
+sub restart
+{
+	sql('SELECT store.barrier()');
+	return Installation::change($node, $installation);
 }
 
 sql("CREATE ROLE $_") for qw(reader writer client monitor steward fellow defaults);
@@ -55,13 +65,18 @@ for my $release (Releases::names())
 {
 	install($release);
 	my $before = sql('TABLE mine');
-	like(
-		sql('SELECT problem FROM store.status'),
-		qr/objects are of release $release and its library is of release $current: .* run ALTER/,
-		"$release: the pending update is reported");
-	sql('BEGIN; ALTER EXTENSION store UPDATE; ROLLBACK');
-	cmp_ok(sql('SELECT protocol FROM store.status'), '<', $protocol, "$release: older protocol");
-
+	if ($release eq Releases::previous())
+	{
+		like(sql('SELECT problem FROM store.status'),
+			qr/objects are of release $release and its library is of release $current: .* ALTER/,
+			'the pending update is reported');
+		sql('BEGIN; ALTER EXTENSION store UPDATE; ROLLBACK');
+		cmp_ok(sql('SELECT protocol FROM store.status'), '<', $protocol, 'the protocol is older');
+	}
+	else
+	{
+		restart();
+	}
 	sql('ALTER EXTENSION store UPDATE');
 	is_deeply(Releases::catalog($node), $fresh, "$release: the result equals a new installation");
 	ok( $node->poll_query_until('postgres',
@@ -82,6 +97,7 @@ FROM unnest('{x, y}'::bytea[]) AS key;
 ANALYZE store.keys;
 SQL
 is(sql($SAMPLED), 't', 'release 0.2 samples values');
+restart();
 my $warnings = error_of('ALTER EXTENSION store UPDATE');
 is(sql($SAMPLED), 'f', 'the update removes the samples');
 for (qw(bypasser:keys client:resources))
@@ -97,33 +113,28 @@ is(sql('SET ROLE writer; SELECT count(*) FROM store.objects'), 1, 'other roles g
 sql('DROP ROLE bypasser');
 install($current);
 
-# Users' views and grants stay bound to the functions of 0.2, which got another argument.
+# Users' objects that are bound to a removed function are named, and not dropped with it.
 install('0.2');
 sql(<<'SQL');
-CREATE VIEW past AS SELECT (SELECT count(*) FROM store.objects_at(now(), 'ConfigMap')) AS by_time,
-	(SELECT count(*) FROM store.objects_at('infinity')) AS by_text,
-	(SELECT count(*) FROM store.objects_at(store.revision_at(now()))) AS by_revision,
-	store.history_start() < now() AS starts, (SELECT count(kind) FROM store.retention) AS rules;
-CREATE FUNCTION keep() RETURNS void BEGIN ATOMIC SELECT store.retain('Pod', '1 day'); END;
-GRANT SELECT ON past TO PUBLIC;
+CREATE VIEW past AS SELECT count(*) FROM store.objects_at(now(), 'ConfigMap');
+CREATE VIEW changes AS SELECT type, name FROM store.watch(0);
 GRANT EXECUTE ON FUNCTION store.revision_at TO monitor WITH GRANT OPTION;
 REVOKE EXECUTE ON FUNCTION store.history_start FROM writer;
-ALTER EXTENSION store UPDATE;
-CREATE ROLE later;
-SELECT store.grant_read('later');
 SQL
-is(sql("SET ROLE $_; TABLE past"), '1|1|1|t|0', "a view over the history works for role $_")
-  for qw(reader later);
-is(sql('SET ROLE steward; SELECT keep(); SELECT kind FROM store.retention'),
-	"\nPod", 'so does a function that sets a rule');
-is(sql(<<'SQL'), "t|f\nt", 'grants carry over, and can still name the old signatures');
+restart();
+my $refusal = error_of('ALTER EXTENSION store UPDATE');
+like($refusal, qr/ERROR:  cannot update.*view public\.$_ depends.*HINT:  Drop these/s,
+	"the update names the view $_")
+  for qw(past changes);
+sql('DROP VIEW past, changes; ALTER EXTENSION store UPDATE');
+is(sql(<<'SQL'), 't|f', 'grants carry over to new signatures');
 SELECT has_function_privilege('monitor', 'store.revision_at'::regproc, 'EXECUTE WITH GRANT OPTION'),
 	has_function_privilege('writer', 'store.history_start'::regproc, 'EXECUTE');
-GRANT EXECUTE ON FUNCTION store.history_start(text), store.objects_at(bigint, text),
-	store.retain(text, interval, text), store_internal.check_revision(bigint, text) TO writer;
-SELECT has_function_privilege('writer', 'store.history_start'::regproc, 'EXECUTE');
 SQL
-sql('DROP FUNCTION keep');
+install(Releases::previous());
+sql('CREATE VIEW changes AS SELECT name, origin FROM store.watch_events(0) WHERE name IS NOT NULL;
+	ALTER EXTENSION store UPDATE');
+is(sql('TABLE changes'), 'a|sql', 'a view on store.watch_events() goes on working');
 install($current);
 
 # The scripts of other extensions are no better than their superuser.
@@ -137,19 +148,17 @@ like(error_of(q{ALTER EXTENSION store UPDATE TO 'next'}),
 	$unsupported, 'an update beyond the running library is refused');
 is_deeply(Releases::catalog($node), $fresh, 'and changes nothing');
 
-# A later release, and a build that calls itself 0.1 with other function declarations.
-for my $claimed ('next', '0.1')
-{
-	sql('ALTER EXTENSION store DROP FUNCTION store.barrier') if $claimed eq '0.1';
-	sql("UPDATE pg_extension SET extversion = '$claimed' WHERE extname = 'store'");
-	$node->stop;
-	my $offset = -s $node->logfile;
-	$node->start;
-	like(error_of($_), $unsupported, "unknown objects ($claimed): $_")
-	  for 'TABLE mine', 'TABLE store.status', 'LISTEN store', 'ALTER EXTENSION store UPDATE';
-	ok($node->wait_for_log(qr/$_ worker is waiting: .*$unsupported/, $offset),
-		"unknown objects ($claimed): the $_ worker waits")
-	  for qw(raft apply notify);
-}
+sql(q{UPDATE pg_extension SET extversion = 'next' WHERE extname = 'store'});
+$node->stop;
+my $offset = -s $node->logfile;
+$node->start;
+like(error_of($_), $unsupported, "the objects of a later release: $_")
+  for 'TABLE mine', 'TABLE store.status', 'LISTEN store', 'ALTER EXTENSION store UPDATE';
+ok($node->wait_for_log(qr/$_ worker is waiting: .*$unsupported/, $offset), "the $_ worker waits")
+  for qw(raft apply notify);
+
+sql(q{UPDATE pg_extension SET extversion = '0.1' WHERE extname = 'store'});
+like(error_of('ALTER EXTENSION store UPDATE'), qr/not those of any release/,
+	'a build that only calls itself 0.1 is not migrated');
 
 done_testing();

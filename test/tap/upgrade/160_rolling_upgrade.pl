@@ -1,5 +1,5 @@
-# Upgrades from earlier releases, built from git history.  The data of each opens unchanged.  For
-# those of Releases::in_depth(), the upgrade is a rolling one, under SQL and etcd load.
+# Upgrades from earlier releases, built from git history.  The data of each opens whole.  From the
+# previous release, the upgrade is a rolling one under SQL and etcd load.  Older ones are migrated.
 
 use strict;
 use warnings;
@@ -253,7 +253,7 @@ sub restart_from_snapshot
 	  or croak 'the log is not compacted'
 	  for $cluster->running;
 	Installation::change($node, $installation);
-	ok($node->wait_for_log(qr/copy as of index|installed a Raft snapshot/, $offset),
+	ok($node->wait_for_log(qr/installed a Raft snapshot/, $offset),
 		'a Raft snapshot arrives');
 	return;
 }
@@ -297,12 +297,10 @@ sub upgrade_members
 
 sub upgrade_stopped_members
 {
-	$_->stop('immediate') for $cluster->nodes;
-	Installation::change($_, undef) for $cluster->nodes;
-	sql($_, 'ALTER EXTENSION store UPDATE') for $cluster->nodes;
+	Releases::migrate($cluster->nodes);
 	$cluster->wait_ready($_) for $cluster->nodes;
 	is(sql($_, 'SELECT count(*) FILTER (WHERE agrees) FROM store.verify()'),
-		3, 'the members agree after a crash and an upgrade')
+		3, 'the members agree after the migration')
 	  for $cluster->nodes;
 	return;
 }
@@ -331,13 +329,13 @@ SQL
 
 sub check_backups
 {
-	my ($source, $state, $export, $snapshot) = @_;
+	my ($source, $state, $export, $snapshot, $has_grants) = @_;
 	my $node = PostgreSQL::Test::Cluster->new('restored' . ++$step);
 
 	$node->init_from_backup($source, 'old');
 	$node->append_conf('postgresql.conf', "store.etcd_listen = ''");
 	$node->start;
-	sql($node, 'SELECT store.restore_as_new_cluster(); ALTER EXTENSION store UPDATE');
+	sql($node, 'ALTER EXTENSION store UPDATE; SELECT store.restore_as_new_cluster()');
 	is(sql($node, $STATE), $state, 'a base backup of the old release is restored');
 	is(sql($node, 'SELECT agrees FROM store.verify()'), 't', 'and verifies');
 
@@ -347,7 +345,7 @@ sub check_backups
 	my $contents = <<'SQL';
 SELECT kind, namespace, name, labels, object - 'metadata' FROM store.resources
 	WHERE namespace IS DISTINCT FROM 'writers' ORDER BY 1, 2, 3;
-SELECT key, value, lease FROM store.keys WHERE key NOT IN ('load', '/kcp/touch') ORDER BY 1;
+SELECT key, value, lease FROM store.keys WHERE key <> 'load' ORDER BY 1;
 SQL
 	is(sql($node, $contents), sql($source, $contents), 'an export of the old release is imported');
 
@@ -359,7 +357,8 @@ SQL
 		sql($node, 'DROP EXTENSION store CASCADE; CREATE EXTENSION store');
 		local @ENV{qw(PGHOST PGPORT PGDATABASE)} = ($node->host, $node->port, 'postgres');
 		my ($status, undef, $said) = Storectl::storectl(qw(snapshot restore --yes), $file);
-		like("$status $said", qr/^0 .*holds no grants/s, 'storectl says that it holds no grants');
+		is($status, 0, 'storectl restores a snapshot') or diag($said);
+		is(!!($said =~ /holds no grants/), !$has_grants, 'and says whether it holds grants');
 		is(sql($node, $contents . $USERS), sql($source, $contents . $USERS),
 			'a snapshot of the old release is restored');
 	}
@@ -370,7 +369,7 @@ SQL
 for my $release (Releases::names())
 {
 	my $old = Releases::installation($release);
-	my $is_rolling = grep { $_ eq $release } Releases::in_depth();
+	my $is_rolling = $release eq Releases::previous();
 	my $has_0_2 = $release >= 0.2;
 	my $all_history = $HISTORY . ($has_0_2 ? $RETAINED . $USERS : '');
 
@@ -381,6 +380,8 @@ for my $release (Releases::names())
 	grant_and_index($_) for $cluster->nodes;
 	fill_since_0_2($two) if $has_0_2;
 	fill($two);
+	sql($two, q{SELECT store.put_role('buyer'), store.grant_access('buyer', 'read',
+		namespace => 'other')}) if $is_rolling;
 	$filled = sql($two, 'SELECT store.barrier()');
 	my ($state, $history, $export) =
 	  map { sql($one, $_) } $STATE, $all_history, 'SELECT store.export()';
@@ -405,6 +406,9 @@ for my $release (Releases::names())
 		is(sql($node, 'SET ROLE tenant; SELECT count(*) FROM widgets'), 4, 'view and grant work');
 		is(sql($node, q{SET ROLE tenant; SELECT count(*) FROM store.objects WHERE kind = 'Widget'}),
 			4, 'the grant covers store.objects');
+		is(sql($node, 'SET ROLE buyer; SELECT count(*) FROM store.watch(0, $$Widget$$)'),
+			6, 'a replicated grant works')
+		  if $is_rolling;
 		is(sql($node, <<'SQL'), "2\n1", 'the user index works');
 BEGIN;
 SET enable_seqscan = off;
@@ -412,14 +416,12 @@ SELECT count(*) FROM store.resources WHERE object #>> '{spec,size}' = '9';
 SELECT pg_stat_get_xact_numscans('store.by_size'::regclass);
 SQL
 	}
-	ok( StoreCluster::poll('the origin of a kcp workspace', sub {
-		etcd($two, 'kv/put', key => b64('/kcp/touch'));
-		return sql($two, q{SELECT name FROM store.objects WHERE origin = '/kcp:blue'}) eq 'a';
-	}), "an object of kcp gets its workspace's origin");
+	is(sql($two, q{SELECT name FROM store.objects WHERE origin = '/kcp:blue'}),
+		'a', "an object of kcp has its workspace's origin");
 	my $invalid = q{SELECT store.patch('Widget', 'w1', '{"spec": {"size": ""}}', 'shop')};
 	like(($two->psql('postgres', $invalid))[2], qr/spec\.size/, 'the CRD still validates');
 	is(sql($one, $MISSING_PRIVILEGES), '', 'an existing peer role has all that a new one gets');
-	check_backups($one, $state, $export, $snapshot);
+	check_backups($one, $state, $export, $snapshot, $is_rolling);
 	$cluster->has_no_crashes('no server crashed');
 	$_->stop for $cluster->nodes;
 	$_->clean_node for $cluster->nodes;

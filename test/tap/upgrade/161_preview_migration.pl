@@ -13,7 +13,7 @@ my $preview = Releases::installation('preview');
 my $cluster = StoreCluster->new(install_path => $preview);
 my ($one, $two, $three) = $cluster->nodes;
 my $UPDATE = 'ALTER EXTENSION store UPDATE';
-my $MUST_MIGRATE = qr/must be migrated\n.*HINT:  Run $UPDATE/;
+my $MUST_MIGRATE = qr/must be migrated\n.*HINT:  Stop all members, .* run $UPDATE/;
 
 sub sql
 {
@@ -149,12 +149,12 @@ is(sql($_, $STATE), $state, 'data, history, grants and user objects are kept on 
   for $cluster->nodes;
 is(sql($three, 'SET ROLE steward; SELECT count(*) FROM store.verify() WHERE agrees'),
 	3, 'an administrator verifies all members');
-ok($one->poll_query_until('postgres', 'SELECT protocol > 1 AND problem IS NULL FROM store.status'),
+ok($one->poll_query_until('postgres', 'SELECT protocol = 5 AND problem IS NULL FROM store.status'),
 	'the cluster reaches the current protocol');
 is(sql($three, <<'SQL'), "Patched\nSecret|s", 'migrated grants allow writes and can be revoked');
 SET ROLE "Wri'ter";
 SELECT op FROM store.patch('ConfigMap', 'c', '{"status": {"a": 1}}', 'default', 'v1', 'merge',
-	NULL, 'operator', 'm', false, 'status');
+	NULL, 'operator', 'm', false, subresource => 'status');
 RESET ROLE;
 SELECT FROM store.revoke_read('reader', namespace => 'default');
 SELECT FROM store.revoke_read('reader', '', 'Pod', '');

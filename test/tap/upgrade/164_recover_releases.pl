@@ -1,4 +1,4 @@
-# storectl recover during an upgrade: with a release's library, and with only its SQL objects.
+# storectl recover during an upgrade: with the previous library, and with only its SQL objects.
 
 use strict;
 use warnings;
@@ -45,34 +45,23 @@ sub survivors
 	return ($ahead, $behind);
 }
 
-for my $release (Releases::names())
+my $release = Releases::previous();
+for my $library (qw(old new))
 {
-	for my $library (qw(old new))
-	{
-		my ($ahead, $behind) = survivors($release, $library);
-		my $case = "$release, $library library";
-		my $passfile = $behind->basedir . '/passfile';
-		my @recover = (
-			'recover', '--timeout', $PostgreSQL::Test::Utils::timeout_default, '--dsn',
-			StoreCluster->address($behind) . " user=peer passfile=$passfile");
+	my ($ahead, $behind) = survivors($release, $library);
+	my $case = "$release, $library library";
+	my $passfile = $behind->basedir . '/passfile';
+	my @recover = (
+		'recover', '--timeout', $PostgreSQL::Test::Utils::timeout_default, '--dsn',
+		StoreCluster->address($behind) . " user=peer passfile=$passfile");
 
-		if ($release eq '0.1')
-		{
-			fails([ @recover, '--yes' ], 1, qr/needs 0\.2.*store UPDATE/s, "$case: refusal");
-			for my $node ($ahead, $behind)
-			{
-				Installation::change($node, undef);
-				$node->safe_psql('postgres', 'ALTER EXTENSION store UPDATE');
-			}
-		}
-		my $out = succeeds([ @recover, '--dry-run' ], "$case: dry run");
-		like($out, qr/-a loses nothing/, 'one member has all writes');
-		like($out, qr/-b loses 2 acknowledged.*\n +etcd lease.*\n.*missed/, 'the other lacks two');
-		fails([ @recover, '--yes' ], 4, qr/founding a new cluster on ".*-a"/, "$case: recovery");
-		put($behind, 'later');
-		is($_->safe_psql('postgres', $CONTENTS), '3|1', 'nothing is lost') for $ahead, $behind;
-		$_->stop('immediate') for $ahead, $behind;
-	}
+	my $out = succeeds([ @recover, '--dry-run' ], "$case: dry run");
+	like($out, qr/-a loses nothing/, 'one member has all writes');
+	like($out, qr/-b loses 2 acknowledged.*\n +etcd lease.*\n.*missed/, 'the other lacks two');
+	fails([ @recover, '--yes' ], 4, qr/founding a new cluster on ".*-a"/, "$case: recovery");
+	put($behind, 'later');
+	is($_->safe_psql('postgres', $CONTENTS), '3|1', 'nothing is lost') for $ahead, $behind;
+	$_->stop('immediate') for $ahead, $behind;
 }
 
 done_testing();

@@ -1,27 +1,24 @@
-# The update to 0.4 shows store.problems to exactly the roles that could see health before,
-# and members with different SQL objects report no grant drift because of that.
+# The migration from 0.3 shows store.problems to exactly the roles that could see health before.
 
 use strict;
 use warnings;
 
+use Releases;
 use StoreCluster;
 use Test::More;
 
-my ($old, $new) = map { StoreCluster->server($_, steady => 1) } qw(old new);
+my $new = StoreCluster->server('new', install_path => Releases::installation('0.3'));
 
-$_->safe_psql('postgres', <<'SQL') for $old, $new;
-CREATE EXTENSION store VERSION '0.3';
+$new->safe_psql('postgres', <<'SQL');
+CREATE EXTENSION store;
 SELECT 'CREATE ROLE ' || unnest('{monitor, prober, viewer, reader, blocked}'::text[]) \gexec
 SELECT store.grant_monitor('monitor'), store.grant_read('reader');
 GRANT USAGE ON SCHEMA store TO prober, viewer, blocked;
 GRANT EXECUTE ON FUNCTION store.health TO prober WITH GRANT OPTION;
 GRANT SELECT ON store.status TO viewer, blocked;
 GRANT EXECUTE ON FUNCTION store_internal.node_status TO viewer;
-CREATE VIEW mine AS SELECT * FROM store.check_members();
-GRANT SELECT ON mine TO monitor;
 SQL
-StoreCluster->join_node($new, $old);
-$new->safe_psql('postgres', 'ALTER EXTENSION store UPDATE');
+Releases::migrate($new);
 
 for my $query ('SELECT store.member_state()',
 	map { "TABLE store.$_" } qw(problems integrity damage_log))
@@ -36,23 +33,5 @@ is($new->safe_psql('postgres', 'SET ROLE reader; SELECT count(*) FROM store.chec
 is( $new->safe_psql('postgres', q{SELECT DISTINCT grantee::regrole
 		FROM store_internal.granted_privileges WHERE is_grantable AND object ~ 'member_state'}),
 	'prober', 'a grant option is kept');
-is($_->safe_psql('postgres', 'SET ROLE monitor; TABLE mine'), '', $_->name . ' finds no drift')
-  for $old, $new;
-
-# A purge compacts the history before its last command, which the older member would not know.
-my $FLOOR = 'SELECT compacted_revision FROM store.status';
-my $floor = $new->safe_psql('postgres', $FLOOR);
-like(join(' ', StoreCluster::sqlstate($new, q{SELECT store.purge('Secret')})),
-	qr/\A0A000.*needs\ version\ 4/sx, 'a purge needs all members to be updated');
-is($new->safe_psql('postgres', $FLOOR), $floor, 'and has compacted nothing');
-
-$old->safe_psql('postgres', 'ALTER ROLE reader CONNECTION LIMIT 7');
-$_->reload for $old, $new;
-ok( $new->poll_query_until('postgres', 'SELECT code, members, objects FROM store.problems',
-		'grants_differ|{new,old}|{reader}'),
-	'real drift has its code');
-ok( $old->poll_query_until('postgres', q{SELECT strpos(h.message, c.message) > 0
-		FROM store.health() AS h, store.check_members() AS c}),
-	'and health reports it with the SQL objects of 0.3, too');
 
 done_testing();

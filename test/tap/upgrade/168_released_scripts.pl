@@ -9,22 +9,12 @@ use PostgreSQL::Test::Utils;
 use Releases;
 use Test::More;
 
-my %is_released;
+# The previous release has built all the older ones too.
+my $built = Releases::build(Releases::previous(), 'all') . '/sql';
+my @scripts = grep { !-e "$_.in" } glob 'sql/store--*.sql sql/migration/store--*.sql';
 
-for my $release (Releases::names())
-{
-	for my $built (glob Releases::build($release, 'all') . '/sql/*.sql')
-	{
-		my $script = 'sql/' . basename($built);
-
-		is(compare($built, $script), 0, "$script equals that of release $release");
-		$is_released{$script} = 1;
-	}
-}
-
-is_deeply(
-	[ grep { !-e "$_.in" && $_ ne 'sql/store_host_check.sql' } sort glob 'sql/*.sql' ],
-	[ sort keys %is_released ],
-	'a script is either released or built from a template');
+ok((grep { $_ eq 'sql/store--' . Releases::previous() . '.sql' } @scripts),
+	'the previous release can be installed');
+is(compare("$built/" . basename($_), $_), 0, "$_ is as it was released") for @scripts;
 
 done_testing();

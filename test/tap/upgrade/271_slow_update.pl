@@ -12,11 +12,11 @@ my $PUT = q{SET store.request_timeout = '3min'; SELECT op FROM store.put(jsonb_b
 	'apiVersion', 'v1', 'kind', 'Thing', 'metadata', '{"name": "a"}'::jsonb, 'at', now()))};
 my $VERSION = q{SELECT extversion FROM pg_extension WHERE extname = 'store'};
 
-$node->safe_psql('postgres', "CREATE EXTENSION store VERSION '0.1'; $PUT");
+$node->safe_psql('postgres', "CREATE EXTENSION store VERSION '0.4'; $PUT");
 
 my $idle = $node->background_psql('postgres', on_error_stop => 0);
-$idle->query_safe('BEGIN; ALTER EXTENSION store UPDATE');
-is($node->safe_psql('postgres', "$PUT; $VERSION"), "Replaced\n0.1", 'an idle update is ended');
+$idle->query_safe('BEGIN; ALTER EXTENSION store UPDATE; LOCK store.resources');
+is($node->safe_psql('postgres', "$PUT; $VERSION"), "Replaced\n0.4", 'an idle update is ended');
 $idle->{run}->kill_kill;
 
 my $slow = $node->background_psql('postgres', on_error_stop => 0);
@@ -25,6 +25,7 @@ $slow->query_until(qr/started/, <<'SQL');
 DO $$
 BEGIN
 	ALTER EXTENSION store UPDATE;
+	LOCK store.resources;
 	WHILE NOT EXISTS (SELECT FROM pg_locks WHERE waitstart < clock_timestamp() - interval '3 s'
 		AND relation = 'store.resources'::regclass AND mode = 'RowExclusiveLock')
 	LOOP

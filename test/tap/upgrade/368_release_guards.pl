@@ -1,4 +1,4 @@
-# An update hides and keeps what the earlier release stored, and the library refuses to work
+# The migration hides and keeps what the earlier release stored, and the library refuses to work
 # with the SQL objects of an unknown release.
 
 use strict;
@@ -6,12 +6,13 @@ use warnings;
 
 use Guards qw(server outcome sql await disconnect);
 use KeyObjects;
+use Releases;
 use StoreCluster;
 use Test::More;
 
-my $node = server('node');
+my $node = server('node', '', install_path => Releases::installation('0.1'));
 
-sql($node, q{CREATE EXTENSION store VERSION '0.1'});
+sql($node, 'CREATE EXTENSION store');
 KeyObjects::install($node);
 my $uid = sql($node, q{SELECT object #>> '{metadata,uid}'
 	FROM store.put(object('Thing', 'a', 'owner'))});
@@ -23,33 +24,8 @@ sql($node, qq{SELECT store.delete('Thing', 'owner', 'a');
 	SELECT put('/r/things/a/t', object('ConfigMap', 'a', 't'));
 	CREATE ROLE viewer; SELECT store.grant_read('viewer', origin => NULL)});
 
-# A member of release 0.1 would apply these differently, or not at all.
-my %needs_version_2 = (
-	'an alarm' => q{SELECT etcd('Maintenance/Alarm', ARRAY[pb(1, 1) || pb(2, 1) || pb(3, 1)])},
-	'a new etcd role' => q{SELECT etcd('Auth/RoleAdd', ARRAY[pb(1, 'role')])},
-	'a retention rule' => q{SELECT store.put('{"apiVersion": "schema.store/v1",
-		"kind": "HistoryRetention", "metadata": {"name": "Thing"}, "spec": {"seconds": 60}}')},
-	'a schema for a lowercase kind' =>
-	  q{SELECT store.register_schema('thing', 'example.com/v1', '{"type": "object"}')},
-	'an import of a lowercase kind' => q{SELECT store.import('{"apiVersion": "example.com/v1",
-		"kind": "thing", "metadata": {"name": "lower"}}')});
-
-like(outcome($node, $needs_version_2{$_}), qr/\A0A000:.*needs\ version\ 2/x,
-	"protocol version 1 refuses $_")
-  for sort keys %needs_version_2;
-
-# A second member keeps the protocol at version 1 after the update.
-my $laggard = server('laggard', 'store.node_name = laggard');
-
-sql($laggard, q{CREATE EXTENSION store VERSION '0.1'});
-sql($laggard, "SELECT store.join('@{[ StoreCluster->address($node) ]}')");
-sql($node, 'ALTER EXTENSION store UPDATE');
-like(outcome($node, q{SELECT store_internal.undelete(object('Thing', 'a', 'owner'))}),
-	qr/\A0A000:.*needs\ version\ 2/x, 'protocol version 1 refuses undelete');
-sql($laggard, 'SELECT store.leave()');
-disconnect($laggard);
-$laggard->stop;
-await($node, 'the new protocol version', 'SELECT protocol > 1 FROM store.status');
+disconnect($node);
+Releases::migrate($node);
 
 # The collector decides on all dependents of an owner at once.
 sql($node, qq{SELECT store.barrier(); SELECT store.put(object('Part', 'a', 'written', $OWNED))});

@@ -1,4 +1,4 @@
-# Rules and retained history of the real release 0.2, through a rolling upgrade.
+# Rules and retained history of the real release 0.2, through the migration and through a restore.
 
 use strict;
 use warnings;
@@ -13,15 +13,6 @@ use Test::More;
 my $cluster = StoreCluster->new(nodes => 2, install_path => Releases::installation('0.2'),
 	conf => "fsync = off\njit = off\nstore.history_retention = 0");
 my ($one, $two) = $cluster->nodes;
-
-sub upgrade
-{
-	my ($node) = @_;
-
-	disconnect($node);
-	Installation::change($node, undef);
-	return $cluster->wait_all_writable;
-}
 
 # Write versions of an object to each origin, and wait until both members have compacted them.
 sub write_versions
@@ -57,14 +48,9 @@ sql($one, q{SELECT store.retain('Map', '30 days', '20kB'), store.retain('Noisy',
 write_versions($_, 4, 'sql', '/green', '/blue') for qw(Map Dropped);
 my $early = sql($one, 'SELECT now()');
 
-upgrade($two);
-sql($two, 'ALTER EXTENSION store UPDATE');
-like(outcome($two, "SELECT store.retain($_)"), qr/\A0A000:.*needs\ version\ 3/x, "too early: $_")
-  for q{'Map', '1 day', origin => '/green'}, q{NULL, '1 day', except_kinds => '{}'};
 sql($two, q{SELECT store.retain('Dropped', NULL)});
 write_versions('Noisy', 6, 'sql', '/green');
 write_versions('Map', 2, 'sql', '/green');
-agree('both releases');
 
 my $GREEN = "SELECT * FROM store.changes('$early', '" . sql($one, 'SELECT now()')
   . "', 'Map', origin => '/green'); SELECT * FROM store.objects_at('$early', 'Map')";
@@ -72,13 +58,29 @@ my $RULES = 'SELECT kind, duration, max_bytes, bytes, start_revision FROM store.
 my ($green, $rules) = map { sql($one, $_) } $GREEN, $RULES;
 like($green, qr/MODIFIED/x, 'release 0.2 has retained changes');
 
-upgrade($one);
-is(sql($one, $GREEN), $green, 'the new library reads them with the old SQL objects');
-sql($one, 'ALTER EXTENSION store UPDATE');
-await($_, 'protocol version 3', 'SELECT protocol >= 3 FROM store.status') for $one, $two;
+# Release 0.4 keeps the records of 0.2 as long as one member has its SQL objects.
+disconnect($one, $two);
+Installation::change($_, Releases::installation('0.4')) for $one, $two;
+sql($one, q{ALTER EXTENSION store UPDATE TO '0.4'});
+$cluster->wait_all_writable;
+my $file = $one->basedir . '/snapshot';
+PostgreSQL::Test::Utils::append_to_file($file, pack 'H*', $one->safe_psql('postgres',
+	q{SELECT string_agg(encode(s, 'hex'), '') FROM store.snapshot_with_history() AS s}));
+my $SECTIONS = q{SELECT DISTINCT section FROM store.cluster_data WHERE section ~ 'retain|ledger'};
+is(sql($one, $SECTIONS), 'history.retained', 'a snapshot has the records of 0.2');
+
+my $restored = Guards::server('restored', 'store.history_retention = -1');
+sql($restored, "CREATE EXTENSION store; SELECT store.restore_snapshot('$file')");
+is(sql($restored, "$SECTIONS; $GREEN"), "history.ledgers\n$green", 'its restore converts them');
+is(sql($restored, 'SELECT count(*) FROM store.check_integrity()'), 0, 'and passes the check');
+
+disconnect($one, $restored);
+$restored->stop;
+Releases::migrate($one, $two);
+$cluster->wait_all_writable;
+is(sql($one, $SECTIONS), 'history.ledgers', 'so does the migration');
+agree('after the migration');
 write_versions('Other', 1, 'sql');
-is(sql($one, q{SELECT DISTINCT section FROM store.cluster_data WHERE section ~ 'retain|ledger'}),
-	'history.ledgers', 'the records are converted');
 is(sql($_, "$GREEN; $RULES"), "$green\n$rules", 'history and rules are whole') for $one, $two;
 
 write_versions('Map', 100, '/blue');

@@ -1,4 +1,4 @@
-# Notifications and store.watch_events() name the origin, position and end of a transaction.
+# Notifications and store.watch() name the origin, position and end of a transaction.
 # Bookmarks go to those who ask for them, and a silent channel warns.
 
 use strict;
@@ -84,7 +84,7 @@ sub summary
 sub watched
 {
 	my ($arguments, $session) = @_;
-	my $query = "SELECT name, origin, ordinal, last FROM store.watch_events($arguments)";
+	my $query = "SELECT name, origin, ordinal, last FROM store.watch($arguments)";
 
 	return [ rows($query, $session) ];
 }
@@ -116,7 +116,7 @@ is_deeply(summary($_, @heard), \@of_tenant, "so does $_") for $scoped, 'store.Co
 is(scalar @{ $released->query('SELECT')->{heard} },
 	scalar @everything, 'other listeners get no bookmarks');
 
-is_deeply(watched($start), [ @everything, $BOOKMARK ], 'store.watch_events() agrees');
+is_deeply(watched($start), [ @everything, $BOOKMARK ], 'store.watch() agrees');
 is_deeply(watched("$start, 'ConfigMap'"), [ @of_kind, $BOOKMARK ], 'also for a kind');
 is_deeply(watched($start, $tenant), [ @of_tenant, $BOOKMARK ], 'and under row-level security');
 is_deeply(

@@ -57,7 +57,7 @@ sub watch
 {
 	my ($since, $arguments) = @_;
 
-	return "SELECT coalesce(jsonb_agg(e), '[]') FROM store.watch_events($since$arguments) AS e";
+	return "SELECT coalesce(jsonb_agg(e), '[]') FROM store.watch($since$arguments) AS e";
 }
 
 # Changes are recorded only for a while after a watch.  Return the index before the writes.
@@ -150,7 +150,7 @@ sql($node, 'ALTER POLICY as_events ON store.states USING (false)');
 agrees('forgetful', watch($since, $selected), 'and so does a change to the installed one');
 sql($node, 'CREATE ROLE stranger;'
 	  . ' GRANT USAGE ON SCHEMA store TO stranger;'
-	  . ' GRANT EXECUTE ON FUNCTION store.watch_events TO stranger');
+	  . ' GRANT EXECUTE ON FUNCTION store.watch TO stranger');
 is((StoreCluster::sqlstate($node, 'SET ROLE stranger;' . watch($since, q{, 'Pod'})))[0],
 	'42501', 'a role without a grant is refused, even if nothing concerns it');
 

@@ -1,9 +1,9 @@
 /*
- * sql/store_from_preview.sql
+ * sql/migration/store_from_preview.sql
  *
  * Converts a member from the preview release (commit 8613497) to release 0.1.  Do not run
  * this file yourself: ALTER EXTENSION store UPDATE loads it and calls migrate(), with
- * search_path pinned and allow_system_table_mods on (src/host/release_guard.c).
+ * search_path pinned and allow_system_table_mods on (src/migration/preview.c).
  *
  * The old extension is renamed, release 0.1 is installed beside it, and everything is copied.
  * To Raft this is log compaction up to the applied index: the member keeps its identity, term

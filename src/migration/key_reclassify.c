@@ -7,7 +7,7 @@
  *
  *-------------------------------------------------------------------------
  */
-#include "state/keys/key_reclassify.h"
+#include "migration/old_state.h"
 
 #include "access/xact.h"
 #include "miscadmin.h"
@@ -25,32 +25,12 @@ typedef struct KeyRow
 	MemoryContext context;
 } KeyRow;
 
-static int	former_rules;		/* during an upgrade */
-
-/*
- * Tell, without its value, whether the new rules may identify a row otherwise.  Those of version 3
- * differ only for kcp's keys, whose group the earlier ones left in the origin.
- */
-static bool
-may_change(Datum key, const Datum *identity, const bool *isnull)
-{
-	Bytes		bytes = bytes_from_datum(key);
-
-	if (former_rules < 2 || strstr(pnstrdup(bytes.data, bytes.length), "/core/") != NULL)
-		return true;
-	return !isnull[0] &&
-		strstr(TextDatumGetCString(identity[0]),
-			   psprintf("/%s/", TextDatumGetCString(identity[KEYS_API_GROUP - KEYS_ORIGIN]))) != NULL;
-}
-
 /* Correct a row of store.keys in place; false if it is right already. */
 static bool
 correct_key(KeyStore *store, Datum *values, bool *isnull)
 {
 	KeyRow		old;
 
-	if (!may_change(values[KEYS_KEY], &values[KEYS_ORIGIN], &isnull[KEYS_ORIGIN]))
-		return false;
 	memcpy(old.values, values, sizeof(old.values));
 	memcpy(old.isnull, isnull, sizeof(old.isnull));
 	key_identity_describe(values, isnull);
@@ -79,8 +59,6 @@ correct_event(KeyStore *store, Datum *values, bool *isnull)
 	KubernetesClaims claims;
 	Bytes		prefix;
 
-	if (!may_change(values[KEY_EVENTS_KEY], &values[KEY_EVENTS_OBJECT], &isnull[KEY_EVENTS_OBJECT]))
-		return false;
 	memset(row.isnull, true, sizeof(row.isnull));
 	row.values[KEYS_KEY] = values[KEY_EVENTS_KEY];
 	row.values[KEYS_VALUE] = values[KEY_EVENTS_PREVIOUS];
@@ -90,8 +68,7 @@ correct_event(KeyStore *store, Datum *values, bool *isnull)
 	/* Finding the new value is expensive, so skip the keys of other applications. */
 	if (row.isnull[KEYS_KIND] &&
 		(!isnull[KEY_EVENTS_OBJECT] || kubernetes_key_parse(range.key, &claims, &prefix) ||
-		 (key_identity_rules() >= 3 &&
-		  kubernetes_key_parse_workspace(range.key, &claims, &prefix))))
+		 kubernetes_key_parse_workspace(range.key, &claims, &prefix)))
 		key_store_scan(store, &range, DatumGetInt64(values[KEY_EVENTS_REVISION]), true,
 					   describe_visited, &row);
 
@@ -129,10 +106,9 @@ correct_table(Oid table, bool (*correct) (KeyStore *store, Datum *values, bool *
 }
 
 void
-keys_reclassify(int version)
+keys_reclassify(void)
 {
-	former_rules = key_identity_rules();
-	key_identity_switch(version);
+	key_identity_mark();
 	correct_table(table_oid("keys"), correct_key);
 	for (int i = 0; i < HISTORY_SEGMENTS; i++)
 		correct_table(segment_oid("key_events", i), correct_event);

@@ -1,4 +1,4 @@
-# Logins before and after the update from 0.1, on a server that does not listen on localhost.
+# Logins of roles through the etcd API, on a server that does not listen on localhost.
 
 use strict;
 use warnings;
@@ -39,7 +39,7 @@ local all all trust
 HBA
 $node->reload;
 $node->safe_psql('postgres', <<'SQL');
-CREATE EXTENSION store VERSION '0.1';
+CREATE EXTENSION store;
 CREATE ROLE by_tcp SUPERUSER LOGIN PASSWORD 'secret';
 CREATE ROLE by_socket LOGIN PASSWORD 'secret';
 CREATE ROLE trusted LOGIN PASSWORD 'secret';
@@ -47,16 +47,9 @@ SQL
 StoreCluster::poll('the endpoint', sub { request('auth/status')->{enabled} });
 
 my $token = log_in('by_tcp');
-like($token, qr/^[0-9a-f.]+$/, 'a login on the listen address gives a token that 0.1 can read');
+like($token, qr/^r[0-9a-f.]+$/, 'a login on the listen address gives a token');
 ok(log_in('by_socket'), 'the socket is tried if that address rejects the role');
 is(log_in('trusted'), undef, 'a connection that needs no password proves nothing');
-like(request('auth/role/add', $token, name => 'r')->{message}, qr/etcd user management .*version 2/,
-	'user management is refused before the update');
-
-$node->safe_psql('postgres', 'ALTER EXTENSION store UPDATE');
-ok(StoreCluster::poll('the update',
-		sub { request('auth/role/add', $token, name => 'r')->{header} }),
-	'and works after it, with the same token');
-like(log_in('by_tcp'), qr/^r/, 'new tokens are renewable');
+ok(request('auth/role/add', $token, name => 'r')->{header}, 'the token is accepted');
 
 done_testing();
