@@ -8,7 +8,8 @@ use strict;
 use warnings;
 
 use IPC::Run;
-use MirrorSuite qw(run_python start_store);
+use MirrorSuite qw(start_store);
+use Python qw(run_python);
 use PostgreSQL::Test::Utils;
 use RealEtcd;
 use Seed qw(seed);

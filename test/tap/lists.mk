@@ -1,6 +1,16 @@
 # Which tests scripts/check runs, and in which order.
 
-tap_files = $(foreach number,$(1),$(wildcard test/tap/*/$(number)_*.pl))
+# prove needs a file for each test of python.txt.
+PYTHON_TESTS := $(shell sed -n 's|^\([a-z][^ ]*\).*|build/tap/\1.pl|p' test/tap/python.txt)
+tap: $(PYTHON_TESTS)
+$(PYTHON_TESTS):
+	@mkdir -p $(@D) && ln -sf ../../../test/tap/python.pl $@
+
+TAP_ALL := $(sort $(wildcard test/tap/*/*.pl)) $(PYTHON_TESTS)
+
+# The files with these numbers.  A number without a file is ignored.
+tap_files = $(strip $(foreach number,$(1),\
+	$(foreach path,$(TAP_ALL),$(if $(findstring /$(number)_,$(path)),$(path)))))
 
 # Plain "scripts/check" runs these: the short files, and the main ones of each topic.  Together they
 # take about 10 minutes on 2 cores.
@@ -16,8 +26,7 @@ TAP_QUICK = $(call tap_files, \
 TAP_LONGEST = $(call tap_files, \
 	661 162 169 380 160 093 060 103 480 220 471 166 401 570 095 164 433 070 432 574 593 530 163 \
 	290 411 743 742 020 071 575 434 022 430 161 400 030 051 705 576 703 701 700 706 707 533)
-TAP_TESTS_FILES = $(TAP_LONGEST) \
-	$(filter-out $(TAP_LONGEST),$(sort $(wildcard test/tap/*/*.pl)))
+TAP_TESTS_FILES = $(TAP_LONGEST) $(filter-out $(TAP_LONGEST),$(TAP_ALL))
 TAP_SLOW = $(filter-out $(TAP_QUICK),$(TAP_TESTS_FILES))
 
 .PHONY: list-tap list-tap-quick list-tap-slow list-tests

@@ -3,7 +3,8 @@
 use strict;
 use warnings;
 
-use MirrorSuite qw(start_store run_python);
+use MirrorSuite qw(start_store);
+use Python qw(run_python);
 use StoreCluster;
 use Test::More;
 

@@ -10,7 +10,6 @@ MirrorSuite - run a Python test program of test/mirror against a new one-member 
   run_suite('faults.py');
 
   my ($node, $url) = start_store('store', $more_settings);
-  run_python('etcd/gateway.py', 'Clients');
 
 =cut
 
@@ -22,10 +21,10 @@ use warnings;
 use Exporter 'import';
 use IPC::Run;
 use PostgreSQL::Test::Cluster;
+use Python qw(run_python);
 use StoreCluster;
-use Test::More;
 
-our @EXPORT_OK = qw(run_suite run_python start_store);
+our @EXPORT_OK = qw(run_suite start_store);
 
 sub await_health
 {
@@ -52,22 +51,6 @@ CONF
 	$node->safe_psql('postgres', 'CREATE EXTENSION store');
 	await_health($url);
 	return ($node, $url);
-}
-
-# Run a program below test/, or some of its tests, as one test.
-sub run_python
-{
-	my ($program, @tests) = @_;
-
-	local $ENV{PYTHONPATH} = "$ENV{TESTDIR}/contrib/storectl";
-	my $passed = IPC::Run::run(
-		[ '/usr/bin/python3', '-B', "$ENV{TESTDIR}/test/$program", '-f', @tests ],
-		'<', \undef, '>&', \my $report);
-
-	ok($passed, join ' ', $program, @tests, $report =~ /^(?:FAIL|ERROR):[ ](\w+)/mgx)
-	  ? note($report)
-	  : diag($report);
-	return;
 }
 
 sub run_suite

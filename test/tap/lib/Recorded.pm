@@ -3,12 +3,12 @@
 
 =head1 NAME
 
-Recorded - run Python tests on real API servers, with a home directory for "storectl record"
+Recorded - real API servers for Python tests, with a home directory for "storectl record"
 
 =head1 SYNOPSIS
 
   my $kubernetes = Recorded::start_cluster('/registry');
-  Recorded::run($kubernetes, 'test_helm.py', qw(Helm3 Helm4));
+  my %variables = Recorded::variables($kubernetes);
 
 =head1 DESCRIPTION
 
@@ -27,7 +27,6 @@ use EtcdCluster;
 use Kubernetes;
 use PostgreSQL::Test::Utils;
 use Storectl qw(capture);
-use Test::More;
 
 my ($store, $home);
 
@@ -52,30 +51,18 @@ sub start_cluster
 	return $kubernetes;
 }
 
-sub run
+sub variables
 {
-	my ($kubernetes, $file, @classes) = @_;
-	my $top = $ENV{TESTDIR};
+	my ($kubernetes) = @_;
 
 	$home //= PostgreSQL::Test::Utils::tempdir();
-	local %ENV = (
-		(map { $_ => $ENV{$_} } grep { !/^PG[A-Z]/ } keys %ENV),
+	return (
+		(map { $_ => undef } grep { /^PG[A-Z]/ } keys %ENV),
 		HOME => $home,
 		XDG_DATA_HOME => $home,
-		PYTHONPATH => "$top/contrib/storectl",
 		KUBECONFIG => $kubernetes->kubeconfig,
 		CERTIFICATES => $store->file('.'),
 		STORE_DSN => ($store->nodes)[0]->connstr('postgres'));
-
-	for my $class ($ENV{CLASSES} ? split(' ', $ENV{CLASSES}) : @classes)
-	{
-		my ($status, $out, $err) =
-		  capture('/usr/bin/python3', '-B', "$top/test/kubernetes/$file", $class);
-
-		append_to_file($PostgreSQL::Test::Utils::test_logfile, $out);
-		is($status, 0, join ' ', $class, $err =~ /^(?:FAIL|ERROR): (\w+)/mg) or diag($err);
-	}
-	return;
 }
 
 1;

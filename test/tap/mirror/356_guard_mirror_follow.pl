@@ -7,18 +7,12 @@ use EtcdCluster;
 use IPC::Run;
 use KeyObjects;
 use PostgreSQL::Test::Utils;
-use Storectl qw(capture);
+use Python qw(run_python);
 use StorectlGuards qw(keys_of set_checkpoint tls_options);
 use Test::More;
 
 # Faults and races that no server here can produce
-{
-	local $ENV{PYTHONPATH} = "$ENV{TESTDIR}/contrib/storectl";
-	my ($status, undef, $report) =
-	  capture('/usr/bin/python3', '-B', "$ENV{TESTDIR}/test/storectl/test_guards.py");
-	is($status, 0, join ' ', 'simulated faults', $report =~ /^(?:FAIL|ERROR): (\w+)/mg)
-	  or diag($report);
-}
+run_python('storectl/test_guards.py');
 
 # One server is both sides.
 my $cluster = EtcdCluster->new(nodes => 1, conf => 'fsync = off');

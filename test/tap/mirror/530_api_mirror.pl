@@ -242,4 +242,8 @@ apply(config('counter', 'bad'));
 fails([ @revert, $before ], 1, qr/has not seen.*--to REVISION/s, 'a revert without the mirror');
 is($kubernetes->get('cm/counter')->{data}{i}, 'bad', 'writes nothing');
 
+fails([qw(mirror --kubeconfig missing)], 2, qr/requires an --origin/, 'no default origin');
+fails([qw(mirror --kubeconfig missing --origin /a --prefix /b)],
+	2, qr/--prefix does not apply/, 'an option for etcd');
+
 done_testing();

@@ -11,6 +11,7 @@ use Test::More;
 
 my $PERL = "use Test::More;\n";
 my $WRAPPER = 'test/tap/wrapper.pl';
+my $TABLE = 'test/tap/python.txt';
 my $PYTHON = join '', map { "class $_(TestCase):\n    def test_it(self): ...\n" } qw(One Two);
 
 # The exit status and the orphans of a tree with these files, in which $WRAPPER is run.
@@ -20,6 +21,7 @@ sub orphans
 	my $top = PostgreSQL::Test::Utils::tempdir;
 
 	$files{$WRAPPER} //= $PERL;
+	$files{$TABLE} //= '';
 	for my $path (keys %files)
 	{
 		make_path(dirname("$top/$path"));
@@ -40,5 +42,7 @@ my @python = ('test/a.py' => $PYTHON);
 is(orphans(@python, $WRAPPER => 'run("a.py")'), '0', 'a TAP file runs a Python file');
 is(orphans(@python, $WRAPPER => '# run("a.py")'), '1, test/a.py', 'a comment does not');
 is(orphans(@python, $WRAPPER => 'run("a.py", "One")'), '1, test/a.py: Two', 'a class is left out');
+is(orphans(@python, $TABLE => "t/1_a\n\ta.py One\n\ta.py Two\n"), '0', 'the table runs a file');
+is(orphans(@python, $TABLE => "t/1_a\n\ta.py One\n"), '1, test/a.py: Two', 'or only a class');
 
 done_testing();

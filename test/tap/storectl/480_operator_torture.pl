@@ -4,21 +4,20 @@ use strict;
 use warnings;
 
 use PostgreSQL::Test::Utils;
+use Python qw(run_python);
 use Storectl qw(capture);
 use Test::More;
 
 my $top = $ENV{TESTDIR};
-my @python = ('/usr/bin/python3', '-B');
 
-my ($status, $out, $err) = capture(@python, "$top/test/operator/test_checks.py");
-is($status, 0, 'each rule rejects what breaks it') or diag($err);
+run_python('operator/test_checks.py');
 
 # Some builds of PostgreSQL, such as those of conda-forge, have no translations.
 my $build = (capture(qw(pg_config --configure)))[1];
 my @language = $build =~ /--enable-nls/ ? qw(--language de_DE) : ();
 
-($status, $out, $err) = capture(
-	@python, "$top/test/operator/main.py",
+my ($status, $out, $err) = capture(
+	qw(/usr/bin/python3 -B), "$top/test/operator/main.py",
 	'--preload' => "$top/build/operator_preload.so",
 	'--artifacts' => "$PostgreSQL::Test::Utils::log_path/operator",
 	@language,
