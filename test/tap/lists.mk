@@ -24,8 +24,9 @@ TAP_QUICK = $(call tap_files, \
 # "scripts/check --all" runs every file.  The longest come first, so that the jobs end together.
 # Those with Helm (574 to 576) stand apart, because beside each other they starve.
 TAP_LONGEST = $(call tap_files, \
-	661 162 169 380 160 093 060 103 480 220 471 166 401 570 095 164 433 070 432 574 593 530 163 \
-	290 411 743 742 020 071 575 434 022 430 161 400 030 051 705 576 703 701 700 706 707 533)
+	661 162 380 160 093 060 103 480 220 471 166 401 570 095 164 433 070 432 574 593 552 750 \
+	530 163 290 411 743 742 020 071 575 434 022 430 161 400 030 051 705 576 703 701 700 706 \
+	707 533 751 465 531 541 542 573 532 431 756)
 TAP_TESTS_FILES = $(TAP_LONGEST) $(filter-out $(TAP_LONGEST),$(TAP_ALL))
 TAP_SLOW = $(filter-out $(TAP_QUICK),$(TAP_TESTS_FILES))
 
