@@ -126,7 +126,9 @@ migration_convert_member(void)
 	}
 	old_log_discard(old_log_last_change());
 	epoch_begin_at_commit();
-	ereport(NOTICE,
+
+	/* An update script suppresses notices. */
+	ereport(INFO,
 			(errmsg("migrated this member at log index " UINT64_FORMAT, position.index),
 			 errdetail("Its history is complete."),
 			 errhint("When all members have migrated, call store.verify().")));

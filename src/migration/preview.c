@@ -37,12 +37,13 @@ STORE_FUNCTION(store_object_owners);
 
 static bool is_script_running = false;
 
+/* The scripts turn creating_extension off for some statements, but leave the object set. */
 bool
 migration_is_running(void)
 {
 	return is_script_running ||
-		(creating_extension && CurrentExtensionObject == get_extension_oid("store", true) &&
-		 release_installed() == RELEASE_OLDER);
+		(release_installed() == RELEASE_OLDER &&
+		 CurrentExtensionObject == get_extension_oid("store", false));
 }
 
 /*

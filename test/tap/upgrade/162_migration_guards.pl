@@ -59,7 +59,7 @@ ok($sound->poll_query_until('postgres', q{SELECT problem ~ 'has a format' FROM s
 like(error_of($corrupt, $UPDATE), qr/ERROR:.*history[ ]is[ ]incomplete.*HINT:.*rebuild/sx,
 	'a gap in the history is refused');
 is(sql($corrupt, $VERSION), '0.3', 'and nothing has changed');
-like(error_of($sound, $UPDATE), qr/\ANOTICE:[ ]+migrated.*history[ ]is[ ]complete/sx,
+like(error_of($sound, $UPDATE), qr/\AINFO:[ ]+migrated.*history[ ]is[ ]complete/sx,
 	'a sound member says what it has found');
 
 # A member that has not migrated takes no part.
