@@ -360,6 +360,7 @@ class TenantRestore(unittest.TestCase):
     def restore(self, **options):
         defaults = {"prefix": b"/blue/", "file": None, "at": None, "yes": True}
         defaults |= {"after_revision": None, "allow_lower_revisions": False}
+        defaults |= {"dsn": "", "certs": None, "json": False}
         snapshot.restore(Namespace(**defaults | {"on_server": False, "dry_run": False} | options))
 
     def saved(self):

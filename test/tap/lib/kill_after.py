@@ -17,8 +17,9 @@ PATTERN = re.compile(sys.argv[1])
 
 class Cursor(psycopg.ClientCursor):
     def execute(self, query: object, arguments: object = None) -> None:
+        statement = self.mogrify(query, arguments)  # afterwards, this would discard the result
         super().execute(query, arguments)
-        if PATTERN.search(self.mogrify(query, arguments)):
+        if PATTERN.search(statement):
             os.kill(os.getpid(), signal.SIGKILL)
 
 
