@@ -208,6 +208,9 @@ class Torture:
         n_writes = len(self.load.keys.acknowledged) + len(self.load.objects.acknowledged)
         print(f"# {n_writes} writes, {self.load.n_answers} answers, {len(self.families)} relations")
 
+# PostgreSQL's own assertions name no directory, and a damaged page can make them fail.
+OWN_TRAP = re.compile(r'^TRAP: .*File: "[./]*src/.*', re.MULTILINE)
+
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
@@ -225,6 +228,7 @@ def main() -> int:
     with tempfile.TemporaryDirectory(prefix="storage-") as top:
         members = describe_members(Path(top).resolve(), options.preload.resolve())
         torture = Torture(members, options)
+        traps: list[str] = []
         try:
             passed = torture.run()
         finally:
@@ -233,9 +237,13 @@ def main() -> int:
                 member.kill()
                 if member.log.exists():
                     shutil.copy(member.log, options.artifacts)
+                    traps += OWN_TRAP.findall(member.log.read_text(errors="replace"))
     torture.report()
-    print(f"{passed} passed, {int(passed < options.rounds)} failed")
-    return int(passed < options.rounds)
+    for trap in traps:
+        print(f"not ok - {trap}")
+    failed = int(passed < options.rounds) + len(traps)
+    print(f"{passed} passed, {failed} failed")
+    return int(failed > 0)
 
 
 if __name__ == "__main__":
