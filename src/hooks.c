@@ -386,7 +386,7 @@ on_process_utility(PlannedStmt *pstmt, const char *text, bool is_read_only,
 	dump_upgrade_guard_check(stmt);
 
 	/* Before the next two, which read the extension's tables and call its functions. */
-	release_guard_before_utility(stmt);
+	pstmt = release_guard_before_utility(pstmt);
 	concerns_listening = listen_hook_prepare(&pstmt, text, &action);
 	extension_before_utility(pstmt->utilityStmt);
 	pstmt = dump_guard_prepare(pstmt, text);

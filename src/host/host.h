@@ -45,7 +45,7 @@ extern void pass_by_check(void);
 
 /* Refuse SQL objects that this library cannot serve. */
 extern void release_guard_check_function(Oid function);
-extern void release_guard_before_utility(const Node *stmt);
+extern PlannedStmt *release_guard_before_utility(PlannedStmt *pstmt);
 extern void release_guard_after_utility(const Node *stmt);
 
 #endif							/* STORE_HOST_H */

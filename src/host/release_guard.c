@@ -19,11 +19,16 @@
 #include "catalog/pg_proc.h"
 #include "membership/lock_conflict.h"
 #include "commands/extension.h"
+#include "base/compat.h"
 #include "base/release.h"
 #include "ipc/listeners.h"
 #include "migration/migration.h"
 #include "miscadmin.h"
+#include "parser/parse_func.h"
+#include "parser/parser.h"
 #include "tcop/utility.h"
+
+#define PATCH_ARGUMENTS "text, text, jsonb, text, text, text, bigint, text, text, boolean"
 
 static void
 check_release(void)
@@ -55,9 +60,50 @@ is_update(const Node *stmt)
 		strcmp(((const AlterExtensionStmt *) stmt)->extname, "store") == 0;
 }
 
-void
-release_guard_before_utility(const Node *stmt)
+/*
+ * The SQL objects of 0.4 have two functions store.patch(), and their own GRANT statements name
+ * them without arguments.  Replace that name by both signatures.
+ */
+static PlannedStmt *
+name_both_patches(PlannedStmt *pstmt)
 {
+	List	   *parsed = raw_parser("GRANT EXECUTE ON ROUTINE store.patch(" PATCH_ARGUMENTS ", text),"
+									" store.patch(" PATCH_ARGUMENTS ", interval, text) TO PUBLIC",
+									RAW_PARSE_DEFAULT);
+	List	   *both = castNode(GrantStmt, linitial_node(RawStmt, parsed)->stmt)->objects;
+	PlannedStmt *copy = copyObject(pstmt);
+	GrantStmt  *grant = castNode(GrantStmt, copy->utilityStmt);
+
+	foreach_ptr(ObjectWithArgs, function, grant->objects)
+	{
+		if (function->args_unspecified &&
+			equal(function->objname, linitial_node(ObjectWithArgs, both)->objname) &&
+			OidIsValid(LookupFuncWithArgs(OBJECT_ROUTINE, linitial(both), true)))
+		{
+			grant->objects = list_concat(list_delete_ptr(grant->objects, function), both);
+			break;
+		}
+	}
+	return copy;
+}
+
+static bool
+grants_on_functions(const Node *stmt)
+{
+	const GrantStmt *grant = (const GrantStmt *) stmt;
+
+	return IsA(stmt, GrantStmt) && grant->targtype == ACL_TARGET_OBJECT &&
+		(grant->objtype == OBJECT_FUNCTION || grant->objtype == OBJECT_ROUTINE);
+}
+
+PlannedStmt *
+release_guard_before_utility(PlannedStmt *pstmt)
+{
+	const Node *stmt = pstmt->utilityStmt;
+
+	if (grants_on_functions(stmt) &&
+		(release_installed() == RELEASE_0_4 || release_installed() == RELEASE_OLDER))
+		return name_both_patches(pstmt);
 	if (is_update(stmt) && release_installed() == RELEASE_OLDER && superuser())
 	{
 		/* Converting the rows can take longer than store.max_apply_delay. */
@@ -68,6 +114,7 @@ release_guard_before_utility(const Node *stmt)
 			 (IsA(stmt, ListenStmt) &&
 			  listeners_is_channel(((const ListenStmt *) stmt)->conditionname)))
 		check_release();
+	return pstmt;
 }
 
 /* Roll back a command that ends at a release which this library cannot serve. */

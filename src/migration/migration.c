@@ -82,6 +82,7 @@ check_history(uint64 floor)
 {
 	const char *gap;
 
+	CommandCounterIncrement();
 	PushActiveSnapshot(GetLatestSnapshot());
 	gap = history_find_gap(GetActiveSnapshot(), floor, NULL, NULL);
 	PopActiveSnapshot();
@@ -115,10 +116,14 @@ migration_convert_member(void)
 	check_all_applied();
 	state_machine_inspect();
 	position = state_machine_open();
+
+	/* The check compares the retained rows with the ledgers. */
+	old_ranges_convert(position.floor);
 	check_history(position.floor);
-	if (position.key_revision != 0 || old_ranges_exist())
+	if (position.key_revision != 0 && !key_identity_is_marked())
+		keys_reclassify();
+	if (position.digest != state_digest_sum())
 	{
-		migration_convert_history(position.floor);
 		position.digest = state_digest_sum();
 		for (int i = 0; i < lengthof(marks_tables); i++)
 			table_truncate(marks_tables[i]);

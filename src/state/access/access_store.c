@@ -146,13 +146,6 @@ begin_generation(uint64 index)
 	cluster_data_put(GENERATION_SECTION, GENERATION_NAME, (Bytes) {buf.data, buf.len});
 }
 
-static void
-announce_change(void)
-{
-	cluster_data_invalidate();
-	has_changed = true;
-}
-
 const EtcdError *
 access_apply(Bytes command, uint64 index)
 {
@@ -189,15 +182,9 @@ access_apply(Bytes command, uint64 index)
 	}
 	if (is_new_generation)
 		begin_generation(index);
-	announce_change();
+	cluster_data_invalidate();
+	has_changed = true;
 	return NULL;
-}
-
-void
-access_invalidate(void)
-{
-	changed_roles = ALL_ROLES;
-	announce_change();
 }
 
 bool

@@ -45,9 +45,6 @@ extern void access_append_new_generation(StringInfo command);
 /* Apply it.  When the transaction commits, all sessions forget what they have cached. */
 extern const EtcdError *access_apply(Bytes command, uint64 index);
 
-/* Make them do so without a change. */
-extern void access_invalidate(void);
-
 /* Tell whether this process has done either since the last call, and for which roles. */
 extern bool access_take_change(AccessScope *scope);
 
