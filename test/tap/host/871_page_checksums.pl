@@ -20,13 +20,16 @@ my ($node) = $cluster->nodes;
 is(sql($node, 'SHOW data_checksums'), 'on', 'pages have checksums');
 sql($node, $_) for 'SELECT store.barrier()', 'CHECKPOINT';
 
-# Each of these runs until the crash.  A write takes about half a page of each table.
-my @jobs = map { start($node, "DO \$\$ BEGIN LOOP $_; COMMIT; END LOOP; END \$\$") } (
-	(map { "PERFORM count(*) FROM store.$_; PERFORM pg_sleep(0.002)" } qw(events raft_log_0)),
-	(<<'SQL') x 2);
-PERFORM store.put(jsonb_build_object('apiVersion', 'v1', 'kind', 'ConfigMap',
-	'metadata', jsonb_build_object('name', gen_random_uuid()), 'data', jsonb_build_object('v',
-	(SELECT string_agg(md5(random()::text), '') FROM generate_series(1, 90)))))
+# Each session writes and reads until the crash.  A write takes about half a page of each table.
+my @jobs = map { start($node, <<'SQL') } 1 .. 3;
+DO $$ BEGIN LOOP
+	PERFORM store.put(jsonb_build_object('apiVersion', 'v1', 'kind', 'ConfigMap',
+		'metadata', jsonb_build_object('name', gen_random_uuid()), 'data', jsonb_build_object('v',
+		(SELECT string_agg(md5(random()::text), '') FROM generate_series(1, 90)))));
+	COMMIT;
+	PERFORM count(*) FROM store.events;
+	PERFORM count(*) FROM store.raft_log_0;
+END LOOP; END $$
 SQL
 my $writer = $cluster->start_writer($node, 'checksums');
 
