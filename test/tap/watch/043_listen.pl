@@ -138,6 +138,9 @@ my $sync = listener('store.Sync');
 my $keeper = listener('unrelated');
 $keeper->query_safe('BEGIN');
 
+# PostgreSQL 19 moves a listener past other channels, unless it has something to read.
+$node->safe_psql('postgres', 'NOTIFY unrelated');
+
 sub usage
 {
 	return $node->safe_psql('postgres', 'SELECT pg_notification_queue_usage()');
