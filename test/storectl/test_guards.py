@@ -352,7 +352,8 @@ class TenantRestore(unittest.TestCase):
         steps |= {"finish_advance": Mock(), "moving": Mock(revision_to_pass=lambda *_: None)}
         steps |= {"Session": MagicMock(), "warn": Mock(), "write": self.write}
         self.enterContext(patch.multiple(restoring, **steps))
-        self.enterContext(members(MagicMock()))
+        # Each etcd request succeeds with an empty response.
+        self.enterContext(members(MagicMock(**{"value.return_value": b"\0"})))
         self.enterContext(patch.object(integrity, "find_damage", return_value=None))
         reads = {"check_readable": self.readable, "find_past": self.find_past}
         self.enterContext(patch.multiple(sources, past=lambda *_: self.KEYS, **reads))
