@@ -27,6 +27,7 @@
 #endif
 
 #include "base/clock.h"
+#include "base/compat.h"
 #include "base/conninfo.h"
 #include "ipc/member_sessions.h"
 #include "libpq/pqsignal.h"
@@ -121,8 +122,8 @@ key_passphrase(void)
 	if (ssl_passphrase_command[0] != '\0' && (!has_run || ssl_passphrase_command_supports_reload))
 	{
 		has_run = true;
-		(void) run_ssl_passphrase_command("Enter PEM pass phrase:", false, passphrase,
-										  sizeof(passphrase));
+		(void) store_run_passphrase_command("Enter PEM pass phrase:", false, passphrase,
+											sizeof(passphrase));
 	}
 	return passphrase;
 }
