@@ -15,7 +15,7 @@ use Test::More;
 
 my $control = slurp_file(Releases::sources(Releases::previous()) . '/store.control');
 my $older = Installation::make(files => { 'store.control' => $control });
-my $UPDATE = 'ALTER EXTENSION store UPDATE';
+my $UPDATE = "ALTER EXTENSION store UPDATE TO '${\Releases::current()}'";
 my ($oldest, $newest) = map { s/^0\.//r } Releases::previous(), Releases::current();
 my $cluster = StoreCluster->new(steady => 1, install_path => $older);
 my @acknowledged;
