@@ -40,7 +40,8 @@ has_old_keys(const AppliedPosition *position)
 static bool
 needs_conversion(const AppliedPosition *position)
 {
-	return old_log_has_old_protocol() || has_old_keys(position) || old_ranges_exist();
+	return old_log_protocol() < OLDEST_COMMAND_VERSION || has_old_keys(position) ||
+		old_ranges_exist();
 }
 
 /* Empty entries mean the same in every release. */
@@ -143,9 +144,13 @@ migration_convert_member(void)
 const char *
 migration_check_member(const char **hint)
 {
-	AppliedPosition position = state_machine_position(SnapshotSelf);
+	AppliedPosition position;
 	uint64		last_old;
 
+	/* All members have passed this by then, and users' locks on the state delay no start. */
+	if (old_log_protocol() >= COMMAND_VERSION)
+		return NULL;
+	position = state_machine_position(SnapshotSelf);
 	if (needs_conversion(&position))
 	{
 		*hint = release_installed() == RELEASE_0_5 ? "Rebuild this member from a migrated one." :

@@ -56,16 +56,15 @@ advance_membership(RaftState *state, int64 index)
 	}
 }
 
-bool
-old_log_has_old_protocol(void)
+uint8
+old_log_protocol(void)
 {
 	RaftState	state;
 
 	log_store_read_state(&state);
-	if (state.base_membership.version < OLDEST_COMMAND_VERSION)
+	if (state.base_membership.version < COMMAND_VERSION)
 		advance_membership(&state, PG_INT64_MAX);
-	return state.base_membership.n_members > 0 &&
-		state.base_membership.version < OLDEST_COMMAND_VERSION;
+	return state.base_membership.n_members > 0 ? state.base_membership.version : COMMAND_VERSION;
 }
 
 uint64

@@ -10,8 +10,8 @@
 
 #include "base/store.h"
 
-/* Tell whether the cluster has yet to reach the oldest version that this library knows. */
-extern bool old_log_has_old_protocol(void);
+/* Return the protocol version that the cluster has reached. */
+extern uint8 old_log_protocol(void);
 
 /* Return the index of the last entry that is not empty, or 0. */
 extern uint64 old_log_last_change(void);
