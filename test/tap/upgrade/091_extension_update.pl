@@ -17,7 +17,7 @@ my %files = (
 	'meddler--rows.sql' => 'DELETE FROM store.resources;',
 	'meddler--shape.sql' => 'ALTER TABLE store.resources ADD COLUMN note text;');
 my $installation = Installation::make(files => \%files);
-my $node = StoreCluster->server('node', install_path => $installation, conf => 'fsync = off');
+my $node = StoreCluster->server('node', install_path => $installation);
 
 sub sql { return $node->safe_psql('postgres', $_[0]) }
 sub error_of { return ($node->psql('postgres', $_[0]))[2] }

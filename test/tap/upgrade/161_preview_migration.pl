@@ -86,7 +86,8 @@ SELECT api_group, version, kind, namespace, name, md5(object), uid, create_revis
 	resource_version, generation, labels, expires_at FROM store.raft_resources ORDER BY uid;
 SELECT resource_version, ordinal, type, api_group, version, kind, namespace, name, md5(object),
 	reason, at, md5(previous), previous_version FROM store.raft_events ORDER BY 1, 2;
-SELECT pg_get_indexdef('store.by_value'::regclass), config('a'), store.get('Lease', 'l');
+SELECT pg_get_indexdef('store.by_value'::regclass), config('a'),
+	store.get('Lease', 'l', NULL, 'v1');
 SELECT pg_get_statisticsobjdef(oid) FROM pg_statistic_ext;
 SELECT has_function_privilege('reader', 'store.diff'::regproc, 'EXECUTE'),
 	has_column_privilege('auditor', 'store.resources', 'name', 'SELECT WITH GRANT OPTION'),
