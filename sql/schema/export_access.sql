@@ -95,8 +95,6 @@ BEGIN
 	-- FROM CURRENT stores it unchanged, but puts the role's search_path into effect meanwhile,
 	-- so all names are qualified.  It would also require tablespaces to exist, so their list is
 	-- split as pg_dumpall does.  The database may have another name on the other member.
-	--
-	-- contrib/storectl/storectl/access.py has a copy of this query for members at version 0.2.
 	RETURN QUERY
 	SELECT 'setting', r.rolname::text,
 		format('DO %L', format('DECLARE saved pg_catalog.text; BEGIN %s;'
