@@ -172,9 +172,8 @@ my $index = $four->safe_psql('postgres', 'SELECT store.barrier()');
 Installation::change($four, Releases::installation(Releases::previous()));
 is($one->psql('postgres', 'SELECT store.put(' . StoreCluster::configmap('late', 1) . ')'),
 	0, 'the others go on without a downgraded one');
-ok( $four->poll_query_until('postgres',
-		qq{SELECT problem ~ 'is of version $newest.*upgrade' FROM store.status}),
-	'which says what is wrong');
+like(($four->psql('postgres', 'TABLE store.status'))[2],
+	qr/not supported by library.*HINT:  Install the library/s, 'which says what is wrong');
 Installation::change($four, undef);
 $cluster->wait_all_writable;
 $cluster->is_same_everywhere('and catches up when it has the newer library again');

@@ -37,6 +37,33 @@ sub server
 	return $node;
 }
 
+sub set_version
+{
+	my ($node, $version) = @_;
+
+	return sql($node, "SET allow_system_table_mods = on;
+		UPDATE store.raft_log_0 SET data = set_byte(data, 0, $version) WHERE kind = 1");
+}
+
+# Start this release on a lone member whose first command is in the log, and not applied.
+sub leave_unapplied
+{
+	my ($node, $version) = @_;
+
+	$node->append_conf('postgresql.conf', "store.max_apply_delay = '1h'");
+	$node->restart;
+	sql($node, q{SELECT store.barrier(); BEGIN; LOCK store.keys IN SHARE MODE;
+		PREPARE TRANSACTION 'blocker'});
+	StoreCluster::poll('the write to reach the log', sub {
+		error_of($node, q{SET store.request_timeout = '200ms';
+			SELECT store_internal.etcd_call('KV/Put', pb(1, 'd'))});
+		return sql($node, 'SELECT count(*) FROM store.raft_log_0 WHERE kind = 1') > 0;
+	});
+	set_version($node, $version) if $version;
+	Installation::change($node, undef);
+	return sql($node, q{ROLLBACK PREPARED 'blocker'});
+}
+
 # Three members of 0.3.  One lags, and one has lost an event.
 my ($sound, $late, $corrupt) = my @nodes = map { server($_, $old) } qw(sound late corrupt);
 StoreCluster->join_node($_, $sound) for $late, $corrupt;
@@ -59,7 +86,7 @@ ok($sound->poll_query_until('postgres', q{SELECT problem ~ 'has a format' FROM s
 like(error_of($corrupt, $UPDATE), qr/ERROR:.*history[ ]is[ ]incomplete.*HINT:.*rebuild/sx,
 	'a gap in the history is refused');
 is(sql($corrupt, $VERSION), '0.3', 'and nothing has changed');
-like(error_of($sound, $UPDATE), qr/\AINFO:[ ]+migrated.*history[ ]is[ ]complete/sx,
+like(error_of($sound, $UPDATE), qr/INFO:[ ]+migrated.*history[ ]is[ ]complete/sx,
 	'a sound member says what it has found');
 
 # A member that has not migrated takes no part.
@@ -78,18 +105,7 @@ $_->stop for @nodes;
 
 # A command that only the earlier release can apply.
 my $single = server('single', $old);
-$single->append_conf('postgresql.conf', "store.max_apply_delay = '1h'");
-$single->restart;
-sql($single, q{SELECT store.barrier(); BEGIN; LOCK store.keys IN SHARE MODE;
-	PREPARE TRANSACTION 'blocker'});
-my $last = sql($single, 'SELECT last_index FROM store.status');
-StoreCluster::poll('the write to reach the log', sub {
-	error_of($single, q{SET store.request_timeout = '200ms';
-		SELECT store_internal.etcd_call('KV/Put', pb(1, 'd'))});
-	return sql($single, "SELECT last_index > $last FROM store.status") eq 't';
-});
-Installation::change($single, undef);
-sql($single, q{ROLLBACK PREPARED 'blocker'});
+leave_unapplied($single);
 like(error_of($single, $UPDATE), qr/not[ ]applied[ ]its[ ]whole.*HINT:.*earlier[ ]release/sx,
 	'an unapplied command is refused');
 Installation::change($single, $old);
@@ -112,5 +128,17 @@ my $second = server('second');
 StoreCluster->join_node($second, $first);
 is(sql($second, $KEYS), 'e f', 'and a new member is sent no such command');
 is(sql($second, $AGREE), 2, 'both agree');
+$_->stop for $second, $first;
+
+# A command of an unknown version is not skipped.
+my $stuck = server('stuck');
+leave_unapplied($stuck, 6);
+StoreCluster::has_problem($stuck, 'library_too_old', 'a newer command stops the member');
+set_version($stuck, 3);
+$stuck->restart;
+StoreCluster::has_problem($stuck, 'apply_failed', 'so does an older one', message => qr/rebuild/x);
+set_version($stuck, 5);
+$stuck->restart;
+is(sql($stuck, $KEYS), 'd', 'and it was not skipped');
 
 done_testing();
