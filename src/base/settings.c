@@ -81,7 +81,6 @@ static const struct config_enum_entry validation_options[] = {
 	{NULL, 0, false}
 };
 
-/* Round up instead of refusing, because release 0.1 accepted smaller values. */
 static bool
 check_inbox_size(int *newval, void **extra, GucSource source)
 {
