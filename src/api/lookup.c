@@ -24,6 +24,7 @@
 #include "base/compat.h"
 #include "executor/tuptable.h"
 #include "miscadmin.h"
+#include "state/resources/resource_store.h"
 #include "state/table/checked_scan.h"
 #include "state/resources/tid_cache.h"
 #include "state/table/row_lookup.h"
@@ -87,7 +88,7 @@ begin_scan(Relation rel, Relation index, const ResourceKey *key, int n_keys)
 	bool		isnull[N_KEYS];
 	IndexScanDesc scan;
 
-	state_machine_key(key, values, isnull);
+	resource_store_key(key, values, isnull);
 	table_equal_keys(index, n_keys, values, isnull, keys);
 	PushActiveSnapshot(GetLatestSnapshot());
 	scan = checked_scan_begin(rel, index, GetActiveSnapshot(), n_keys);

@@ -42,6 +42,19 @@ state_digest_link(const void *data, Size length)
 }
 
 void
+state_digest_outcome(const Outcome *outcome, uint64 floor)
+{
+	uint64		words[] = {
+		outcome->op,
+		outcome->event,
+		outcome->op == OUTCOME_REFUSED ? outcome->sqlstate : 0,
+		floor
+	};
+
+	state_digest_link(words, sizeof(words));
+}
+
+void
 state_digest_replace(uint64 before, uint64 after)
 {
 	digest += after - before;

@@ -12,6 +12,7 @@
 #define STORE_STATE_DIGEST_H
 
 #include "base/store.h"
+#include "kube/rules.h"
 #include "utils/snapshot.h"
 
 /* Continue from the values of a position, and return the current ones. */
@@ -21,6 +22,9 @@ extern uint64 state_digest_sum(void);
 
 /* Add bytes to the chain. */
 extern void state_digest_link(const void *data, Size length);
+
+/* Add an outcome.  The words of a refusal are not part of the rules, its code is. */
+extern void state_digest_outcome(const Outcome *outcome, uint64 floor);
 
 /* Replace a row's digest in the sum only; 0 for no row. */
 extern void state_digest_replace(uint64 before, uint64 after);

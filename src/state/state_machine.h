@@ -35,9 +35,6 @@ extern AppliedPosition state_machine_reopen(void);
  */
 extern const char *state_machine_loss(const AppliedPosition *position, uint64 last_event);
 
-/* Write a key as the first columns of store.resources have it. */
-extern void state_machine_key(const ResourceKey *key, Datum *values, bool *isnull);
-
 /* Return the tables that the apply worker changes with a resource:  OIDs, in a new list. */
 extern List *state_machine_tables(void);
 
@@ -77,23 +74,8 @@ extern void state_machine_apply(const Command *command, uint64 index, Outcome *o
 /* Apply the entry at the reserved index of a prepared deletion, whatever it has in it. */
 extern void state_machine_conclude_deletion(const LogEntry *entry);
 
-/*
- * Return the earliest expires_at of all resources; not later than that, but it may be
- * earlier.  DT_NOEND if there is none.  The writer learns of what it writes; of the rest
- * it is told.
- */
-extern TimestampTz state_machine_first_expiry(void);
-extern void state_machine_set_first_expiry(TimestampTz time);
-
 /* Tell whether there is no resource, no key, no event and no etcd user. */
 extern bool state_machine_is_empty(void);
-
-/*
- * Return the digest of a row of store.resources, by which it counts in the sum.  The
- * values may be toasted; what is needed on the way is left in the current memory
- * context.
- */
-extern uint64 state_machine_row_digest(const Datum *values, const bool *isnull);
 
 /* Sum the digests of all of the digested state but resources and keys. */
 extern uint64 state_machine_auxiliary_digest(Snapshot snapshot);

@@ -36,6 +36,7 @@
 #include "ipc/raft_queue.h"
 #include "pgstat.h"
 #include "protocol/command.h"
+#include "state/resources/resource_store.h"
 #include "state/history/event_history.h"
 #include "state/history/history_limit.h"
 #include "state/history/retention.h"
@@ -154,7 +155,7 @@ void
 housekeeping_open(void)
 {
 	SPI_connect();
-	state_machine_set_first_expiry(first_after(DT_NOBEGIN));
+	resource_store_set_first_expiry(first_after(DT_NOBEGIN));
 	SPI_finish();
 }
 
@@ -182,10 +183,10 @@ tend_resources(void)
 	bool		all;
 	uint64		n;
 
-	if (TIMESTAMP_IS_NOEND(state_machine_first_expiry()) && TIMESTAMP_IS_NOEND(retry_at))
+	if (TIMESTAMP_IS_NOEND(resource_store_first_expiry()) && TIMESTAMP_IS_NOEND(retry_at))
 		return;
 	now = GetCurrentTimestamp();
-	if (now < Min(state_machine_first_expiry(), retry_at) || now < not_before ||
+	if (now < Min(resource_store_first_expiry(), retry_at) || now < not_before ||
 		status_version() == 0)
 		return;
 	if (!status_is_leader())
@@ -202,7 +203,7 @@ tend_resources(void)
 	worker_begin("looking for what has expired");
 	SPI_connect();
 	n = propose_due(now, &all);
-	state_machine_set_first_expiry(first_after(now));
+	resource_store_set_first_expiry(first_after(now));
 	SPI_finish();
 	worker_commit();
 
@@ -214,7 +215,7 @@ tend_resources(void)
 static long
 resources_sleep_ms(void)
 {
-	TimestampTz due = Max(Min(state_machine_first_expiry(), retry_at), not_before);
+	TimestampTz due = Max(Min(resource_store_first_expiry(), retry_at), not_before);
 
 	if (TIMESTAMP_IS_NOEND(due))
 		return -1;

@@ -39,6 +39,7 @@
 #include "lib/stringinfo.h"
 #include "miscadmin.h"
 #include "kube/hash.h"
+#include "state/resources/resource_store.h"
 #include "state/history/event_history.h"
 #include "state/integrity/history_check.h"
 #include "state/integrity/integrity.h"
@@ -141,7 +142,7 @@ static void
 read_resource(Reading *reading, TupleDesc desc, Datum *values, bool *isnull)
 {
 	reading->digests->n_resources++;
-	reading->digests->resources += state_machine_row_digest(values, isnull);
+	reading->digests->resources += resource_store_row_digest(values, isnull);
 	if (!resource_row_fits_object(values, isnull))
 		reading->digests->n_misfits++;
 }

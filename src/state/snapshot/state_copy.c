@@ -10,6 +10,7 @@
 #include "postgres.h"
 
 #include "base/subtransaction.h"
+#include "state/resources/resource_store.h"
 #include "state/integrity/history_check.h"
 #include "state/snapshot/state_copy.h"
 
@@ -232,7 +233,7 @@ static uint64
 digest_of_row(StatePart part, const Datum *values, const bool *isnull)
 {
 	if (part == STATE_RESOURCES)
-		return state_machine_row_digest(values, isnull);
+		return resource_store_row_digest(values, isnull);
 	return part == STATE_KEYS ? key_store_row_digest(values, isnull) : 0;
 }
 
