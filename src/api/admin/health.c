@@ -303,7 +303,8 @@ summarize(const Health *health)
 	findings[pg_mbcliplen(findings, strlen(findings), PROBLEM_MESSAGE_SIZE - 1)] = '\0';
 	if (problem_list_severity(health->findings) == SEVERITY_CRITICAL)
 		return findings;
-	problem_list_add_message(&shown, HEALTH_UNCLASSIFIED_FINDING, findings);
+	if (health->findings != NIL)
+		problem_list_add_message(&shown, ((Problem *) linitial(health->findings))->code, findings);
 	return problem_list_message(list_concat(shown, health->notes));
 }
 

@@ -54,7 +54,7 @@ SETTLING_SECONDS = 30
 CAUSED_BY_REBUILDING = (
     *("apply_backlog", "catching_up", "leader_unreachable", "member_lagging"),
     *("member_missing", "member_silent", "member_undeclared", "member_unjoined", "newly_elected"),
-    *("member_unreachable", "second_cluster", "unclassified_finding"),
+    *("member_unreachable", "second_cluster"),
 )
 
 
