@@ -14,7 +14,11 @@ UNIT_CFLAGS = -std=gnu23 -g -O1 -Wall -Wno-ignored-attributes \
 
 # Both pure rooms, and what stands in for the server.  What a test does not call is
 # dropped, and with it what that uses of the server.
-UNIT_PURE = $(patsubst src/%.c,%.o,$(sort $(wildcard src/kube/*.c src/protocol/*.c))) \
+# The validation of schemas needs the server's regular expressions, so the SQL tests cover it.
+UNIT_OMITTED = $(addprefix src/kube/,object_meta.c openapi.c pattern.c string_format.c \
+	structural_schema.c)
+UNIT_PURE = $(patsubst src/%.c,%.o,\
+		$(filter-out $(UNIT_OMITTED),$(sort $(wildcard src/kube/*.c src/protocol/*.c)))) \
 	rules_server.o jsonb_server.o
 UNIT_LDFLAGS = -Wl,--gc-sections \
 	-L $(shell $(PG_CONFIG) --pkglibdir) -L $(shell $(PG_CONFIG) --libdir) \
