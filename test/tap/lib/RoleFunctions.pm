@@ -25,7 +25,7 @@ my %FUNCTIONS = (
 	retire_role => [ 'superuser', q{'role0', 'a', false} ],
 	sync_role => [ 'superuser', q{'other', 'a', 'password', '{}'} ],
 	sync_login => [ 'superuser', q{'role0', 'a', 'password', true} ],
-	ask_members => [ 'superuser', '' ], compare_members => [ 'superuser', q{'[]'} ],
+	ask_members => [ 'none', '' ], compare_members => [ 'none', q{'[]'}, 'partly' ],
 	compact => [ 'admin', '1' ], leave => [ 'admin', '' ],
 	(map { $_ => [ 'admin', q{'nobody'} ] } qw(remove_member promote transfer_leadership)),
 	(map { $_ => [ 'admin', q{'/none/'} ] } qw(set_quota remove_quota)),
