@@ -28,8 +28,9 @@ like(succeeds([@modernize], 'a new member'), qr/up to date/, 'has nothing to con
 
 # The store.conf of release 0.3 hid the administrator's settings.
 my $HIDING = "ssl_cert_file = '" . sql('SHOW ssl_cert_file') . "'\n"
-  . "max_wal_size = '4096MB'\ncheckpoint_timeout = '77s'\n";
+  . "max_wal_size = '4096MB'\nmin_wal_size = '48MB'\ncheckpoint_timeout = '77s'\n";
 append_to_file("$data/store.conf", $HIDING);
+append_to_file("$data/postgresql.conf", "min_wal_size = 80MB\n");    # as initdb writes it
 my $old = files();
 fails([ @init, @$_ ], 1, qr/earlier release.*storectl modernize/s, "init refuses it: @$_")
   for [], ['--dry-run'];
@@ -38,8 +39,8 @@ is(files(), $old, 'and changes nothing');
 like(succeeds([@modernize], 'modernize'), qr/max_wal_size is now '16GB'/, 'names what changes');
 unlike(slurp_file("$data/store.conf"), qr/^(?!store\.|#)./m, "store.conf has the store's only");
 ok( $node->poll_query_until('postgres',
-		q{SELECT (current_setting('max_wal_size'), current_setting('checkpoint_timeout'))
-			= ('16GB', '77s')}),
+		q{SELECT (current_setting('max_wal_size'), current_setting('min_wal_size'),
+			current_setting('checkpoint_timeout')) = ('16GB', '48MB', '77s')}),
 	'no setting is lost');
 
 # A run that is killed before its last write leaves this.

@@ -44,6 +44,7 @@ LISTS = ("shared_preload_libraries", "listen_addresses")
 MINIMUMS = ("max_worker_processes", *tuning.WAL_MINIMUM_MB)
 OPTIONAL = ("backend_flush_after", "wal_buffers", *tuning.CHECKPOINTS)
 MOVED = (*REQUIRED, *LISTS, *MINIMUMS, *OPTIONAL, "unix_socket_directories")
+INITDB_VALUES = {"min_wal_size": "80MB", "max_wal_size": "1GB"}  # which no administrator chose
 
 
 def configure(parser: ArgumentParser) -> None:
@@ -89,6 +90,8 @@ def merge_hidden(server: Server, ours: dict[str, str], theirs: dict[str, str]) -
     """
     merged = dict(ours)
     for name in ours.keys() & theirs.keys():
+        if theirs[name] == INITDB_VALUES.get(name):
+            continue
         if name in LISTS:
             merged[name] = theirs[name]
             for item in list_items(ours[name]):
