@@ -31,6 +31,14 @@ succeeds([ @sync, 'two' ], 'privileges on new objects are not copied to an older
 like(succeeds([ @sync, $_ ], "sync from $_"), qr/already agree/, 'versions are no difference')
   for qw(one two);
 
+my @through_two = ('--dsn', $login[1] =~ s/port=\d+/'port=' . $two->port/er);
+my $snapshot = $two->basedir . '/snapshot';
+succeeds([ @through_two, qw(snapshot save), $snapshot ], 'save a snapshot');
+fails([ @through_two, @$_, '--yes' ], 1, qr/Finish the upgrade first/,
+	"@$_[0, 1] does not rebuild a member that could not return")
+  for [qw(member replace one)], [ qw(snapshot restore), $snapshot ];
+is($two->safe_psql('postgres', 'SELECT count(*) FROM store.members'), 2, 'and removes none');
+
 for my $pair ([ $one, $two ], [ $two, $one ])
 {
 	my ($source, $target) = @$pair;

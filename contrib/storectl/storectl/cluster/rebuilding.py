@@ -6,7 +6,7 @@ from storectl import integrity
 from storectl.cluster import access, member_list, operations
 from storectl.cluster.enrollment import not_ready
 from storectl.cluster.member_state import state_of
-from storectl.database import Session, describe
+from storectl.database import Session, describe, version_key
 from storectl.errors import CommandError, Exit
 from storectl.output import progress, wait_for
 
@@ -22,6 +22,18 @@ def join(target: Session, activity: str, conninfo: str, *, discard: bool) -> Non
     target.rows(BE_PATIENT)
     target.run_long(activity, query, conninfo)
     target.rows("RESET store.request_timeout")
+
+
+def check_version(source: Session, target: Session) -> None:
+    """While the target is no member, the cluster could move to a protocol that it lacks."""
+    own, its = source.version(), target.version()
+    if own and its and version_key(its) < version_key(own):
+        info = target.connection.info
+        raise CommandError(
+            f"the extension at {info.host}:{info.port} has version {its}, but another member has"
+            f" {own}",
+            "Finish the upgrade first; see doc/upgrades.md#rolling-upgrade-from-04.",
+        )
 
 
 def not_a_voter(source: Session, target: Session) -> str | None:

@@ -154,6 +154,8 @@ class Refounding:
     def found(self, activity: str, query: str, *arguments: object) -> None:
         """Remove the other members, and run the statement that founds the new cluster."""
         self.check_reachable()
+        for other in self.others.values():
+            rebuilding.check_version(self.founder, other)
         # The server checks too, but only once the sound members have been removed.
         integrity.require(self.founder, integrity.STATE_AND_HISTORY)
         self.record(self.plan)

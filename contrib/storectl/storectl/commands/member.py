@@ -298,6 +298,8 @@ def replace(options: Namespace) -> Exit:
             "Check the address. Then add the new machine under another name and remove"
             f' "{name}", or stop the server of "{name}" and repeat this command.',
         )
+    if target:
+        rebuilding.check_version(change.session, target)
     loss = ""
     if target and (its := change.other_cluster(target)):
         change.check_direction(target, its)
