@@ -27,6 +27,7 @@
 
 STORE_FUNCTION(store_begin_update);
 STORE_FUNCTION(store_begin_update_0_4);
+STORE_FUNCTION(store_migrate);
 
 /* A new cluster has no mark either, until its first request for keys. */
 static bool
@@ -92,7 +93,7 @@ check_history(uint64 floor)
 				(errcode(ERRCODE_DATA_CORRUPTED),
 				 errmsg("cannot migrate a member whose history is incomplete"),
 				 errdetail("Reason: %s. Nothing was changed.", gap),
-				 errhint("If another member migrates, rebuild this one from it. Otherwise start the members with the earlier release, and discard the history with store.compact(store.barrier()).")));
+				 errhint("If a majority can migrate, rebuild this member afterwards. Otherwise start the members with the earlier release, and rebuild this member or discard the history there.")));
 	for (int i = 0; i < HISTORY_SEGMENTS; i++)
 		table_reindex(segment_oid("key_events", i));
 }
@@ -106,13 +107,14 @@ migration_convert_history(uint64 floor)
 	CommandCounterIncrement();
 }
 
-void
-migration_convert_member(void)
+/* In the last update script: convert this member, if it needs that. */
+Datum
+store_migrate(PG_FUNCTION_ARGS)
 {
 	AppliedPosition position = state_machine_position(SnapshotSelf);
 
 	if (!needs_conversion(&position))
-		return;
+		PG_RETURN_VOID();
 	state_copy_lock();
 	check_all_applied();
 	state_machine_inspect();
@@ -138,6 +140,7 @@ migration_convert_member(void)
 			(errmsg("migrated this member at log index " UINT64_FORMAT, position.index),
 			 errdetail("Its history is complete."),
 			 errhint("When all members have migrated, call store.verify().")));
+	PG_RETURN_VOID();
 }
 
 /* Release 0.4 founds a declared cluster at version 2, so its log can begin with such commands. */

@@ -27,9 +27,6 @@ extern void migration_prepare_scripts(void);
 /* Tell whether the caller is one of those scripts, which may use the older SQL objects. */
 extern bool migration_is_running(void);
 
-/* In the last update script: convert this member, if it needs that. */
-extern void migration_convert_member(void);
-
 /* Before the raft worker opens the log: return why it must not, and set *hint; or NULL. */
 extern const char *migration_check_member(const char **hint);
 

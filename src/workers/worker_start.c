@@ -16,6 +16,7 @@
 #include "pgstat.h"
 #include "postmaster/bgworker.h"
 #include "state/table/table_shape.h"
+#include "storage/ipc.h"
 
 /* How often a worker looks for its tables, and whether they are mended. */
 #define EXTENSION_LOOK_MS	10000
@@ -26,6 +27,8 @@ typedef struct Obstacle
 	const char *problem;
 	const char *hint;
 } Obstacle;
+
+static char reported[256];		/* why this worker is waiting, or empty */
 
 static void
 check_format(void *arg)
@@ -69,6 +72,15 @@ look_for_tables(WorkerKind kind, char *problem, Size size, const char **hint)
 	return exists;
 }
 
+/* The next worker of this kind would not know that the problem was one of waiting. */
+static void
+stop_waiting(int code, Datum kind)
+{
+	if (reported[0] != '\0')
+		status_clear_problem(DatumGetInt32(kind));
+	reported[0] = '\0';
+}
+
 /*
  * Sleep until CREATE EXTENSION, or a timeout for a restored database.  Tables
  * of another shape are left alone.
@@ -76,9 +88,9 @@ look_for_tables(WorkerKind kind, char *problem, Size size, const char **hint)
 static void
 wait_for_extension(WorkerKind kind)
 {
-	char		reported[256] = "";
-	char		problem[256];
+	char		problem[sizeof(reported)];
 
+	before_shmem_exit(stop_waiting, Int32GetDatum(kind));
 	for (;;)
 	{
 		const char *hint = "Undo what was done to the table.";
@@ -99,8 +111,7 @@ wait_for_extension(WorkerKind kind)
 		worker_sleep(problem[0] != '\0' ? SHAPE_LOOK_MS : EXTENSION_LOOK_MS);
 		CHECK_FOR_INTERRUPTS();
 	}
-	if (reported[0] != '\0')
-		status_clear_problem(kind);
+	stop_waiting(0, Int32GetDatum(kind));
 }
 
 void

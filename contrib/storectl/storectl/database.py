@@ -53,6 +53,10 @@ class NoStoreError(psycopg.OperationalError):  # type: ignore[misc]
         return cls(f'extension "store" is not installed in database "{database}"')
 
 
+class UnmigratedError(psycopg.OperationalError):  # type: ignore[misc]
+    """The server responds, but its extension is too old.  Other members may still serve."""
+
+
 @dataclass(frozen=True)
 class Login:
     """How to reach a cluster, as --dsn and --certs say."""
@@ -273,10 +277,9 @@ class Session:
         )
         if version and version_key(version) < OLDEST_VERSION:
             info = self.connection.info
-            raise CommandError(
-                f"the extension at {info.host}:{info.port} has version {version}, but storectl"
-                " requires 0.4 or later",
-                "Migrate the cluster; see doc/upgrades.md#migrating-from-03-or-earlier.",
+            raise UnmigratedError(
+                f"the extension at {info.host}:{info.port} has version {version}, and must be"
+                " migrated; see doc/upgrades.md#migrating-from-03-or-earlier"
             )
         return version
 

@@ -16,7 +16,6 @@
 #include "commands/extension.h"
 #include "base/compat.h"
 #include "executor/spi.h"
-#include "migration/migration.h"
 #include "utils/builtins.h"
 
 STORE_FUNCTION(store_begin_update_0_5);
@@ -32,7 +31,6 @@ store_begin_update_0_5(PG_FUNCTION_ARGS)
 
 	/* An update can take longer than store.max_apply_delay. */
 	lock_conflict_spare_me();
-	migration_convert_member();
 	PG_RETURN_VOID();
 }
 

@@ -7,6 +7,7 @@ use EtcdSql;
 use Installation;
 use Releases;
 use StoreCluster;
+use Storectl;
 use Test::More;
 
 my $UPDATE = 'ALTER EXTENSION store UPDATE';
@@ -86,6 +87,10 @@ ok($sound->poll_query_until('postgres', q{SELECT problem ~ 'has a format' FROM s
 like(error_of($corrupt, $UPDATE), qr/ERROR:.*history[ ]is[ ]incomplete.*HINT:.*rebuild/sx,
 	'a gap in the history is refused');
 is(sql($corrupt, $VERSION), '0.3', 'and nothing has changed');
+like(error_of($sound, "BEGIN; CREATE VIEW mine AS SELECT * FROM store.check_members(); $UPDATE"),
+	qr/\A\S+[ ]ERROR:[ ]+cannot[ ]update.*public[.]mine/sx, 'a refusal does not report success');
+like(error_of($sound, "BEGIN; $UPDATE; ROLLBACK"), qr/\A\S+[ ]INFO:[ ]+migrated/x, 'a trial');
+is(sql($sound, $VERSION), '0.4', 'changes nothing');
 like(error_of($sound, $UPDATE), qr/INFO:[ ]+migrated.*history[ ]is[ ]complete/sx,
 	'a sound member says what it has found');
 
@@ -97,8 +102,16 @@ Installation::change($corrupt, undef);
 sql($late, $UPDATE);
 ok($late->poll_query_until('postgres', 'SELECT store.barrier() > 0'), 'a majority serves');
 is(sql($late, $KEYS), 'a b c', 'a member that lagged catches up');
-sql($corrupt, 'DROP EXTENSION store CASCADE; CREATE EXTENSION store');
-sql($corrupt, "SELECT store.rejoin('@{[ StoreCluster->address($sound) ]}')");
+ok($_->poll_query_until('postgres', q{SELECT NOT EXISTS (
+	SELECT FROM store.problems WHERE code = 'schema_mismatch')}), 'no problem of the wait remains')
+  for $sound, $late;
+
+my @login = ('--dsn',
+	'host=127.0.0.1 user=peer port=' . $sound->port . ' passfile=' . $sound->basedir . '/passfile');
+like((Storectl::storectl(@login, 'status'))[1], qr/^corrupt.*\[not_migrated\].*^sound[ ].*leader/msx,
+	'storectl reports the refused member among the others');
+sql($corrupt, 'DROP EXTENSION store CASCADE');
+Storectl::succeeds([ @login, qw(member replace corrupt --yes) ], 'the steps of the manual');
 is(sql($corrupt, 'SELECT count(*) FROM store.key_events'), 3, 'the refused member is rebuilt');
 is(sql($sound, $AGREE), 3, 'all agree');
 $_->stop for @nodes;

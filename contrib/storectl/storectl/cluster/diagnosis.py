@@ -23,7 +23,7 @@ from storectl.cluster.operations import Operation
 from storectl.cluster.ping import Cause
 from storectl.cluster.survey import Survey
 from storectl.cluster_id import succeeds
-from storectl.database import NoStoreError
+from storectl.database import NoStoreError, UnmigratedError
 
 COMPARES = "It shows which writes each choice loses, and asks before it changes anything."
 WAIT = "Wait for it. If this lasts, see its server log."
@@ -54,7 +54,7 @@ KINDS = {
     "mirror": ("mirror_stalled",),
     "missing voter": (
         *("extension_missing", "member_is_learner", "member_is_standby", "member_not_voting"),
-        *("login_refused", "member_starting", "member_unreachable"),
+        *("login_refused", "member_starting", "member_unreachable", "not_migrated"),
     ),
     "no leader": ("addresses_changed", "cluster_not_formed", "no_leader", "standby_not_promoted"),
     "no quorum": ("no_quorum",),
@@ -74,6 +74,7 @@ RUNBOOKS = {
     "replace-member.md": ("extension_missing", "member_unreachable"),
     "restore.md": ("directory_of_other_cluster",),
     "security.md": ("certificate_revoked",),
+    "upgrades.md": ("not_migrated",),
 }
 # The same for problems that only a member reports.
 MEMBER_RUNBOOKS = {
@@ -320,6 +321,9 @@ class Diagnosis:
             if probe.error is not None and getattr(probe.error, "sqlstate", None):
                 advice = "The role needs the monitor grant on every member."
                 yield Finding(name, "query_failed", f'could not query "{name}"', advice=advice)
+            elif isinstance(probe.error, UnmigratedError):
+                advice = "Migrate it, or rebuild it if its migration is refused."
+                yield Finding(name, "not_migrated", f'"{name}" is not migrated', advice=advice)
             elif probe.cause is Cause.STARTING:
                 message = f'the server of "{name}" is starting or stopping'
                 yield Finding(name, "member_starting", message, advice=WAIT)
