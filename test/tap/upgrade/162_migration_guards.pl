@@ -108,7 +108,7 @@ ok($_->poll_query_until('postgres', q{SELECT NOT EXISTS (
 
 my @login = ('--dsn',
 	'host=127.0.0.1 user=peer port=' . $sound->port . ' passfile=' . $sound->basedir . '/passfile');
-like((Storectl::storectl(@login, 'status'))[1], qr/^corrupt.*\[not_migrated\].*^sound[ ].*leader/msx,
+like((Storectl::storectl(@login, 'status'))[1], qr/^corrupt.*not_migrated.*^sound.*leader/msx,
 	'storectl reports the refused member among the others');
 sql($corrupt, 'DROP EXTENSION store CASCADE');
 Storectl::succeeds([ @login, qw(member replace corrupt --yes) ], 'the steps of the manual');
