@@ -115,12 +115,19 @@ def status(options: Namespace) -> Exit:
     return Exit.OK if is_healthy else Exit.DEGRADED
 
 
+def check_connection(options: Namespace) -> None:
+    """Fail at the start, because a mirror retries once it runs."""
+    connect(options).connection.close()
+
+
 def follow_api_server(options: Namespace) -> NoReturn:
     given = [name for name in ETCD_OPTIONS if getattr(options, name)]
     if given or options.prefix != b"/registry/":
         flag = (given or ["prefix"])[0].replace("_", "-")
         raise CommandError(f"--{flag} does not apply to --kubeconfig", code=Exit.USAGE)
-    api.run(arguments.typed(ApiOptions, options), api.prefix_of(options.origin))
+    prefix = api.prefix_of(options.origin)
+    check_connection(options)
+    api.run(arguments.typed(ApiOptions, options), prefix)
 
 
 def run(options: Namespace) -> Exit:
@@ -136,7 +143,6 @@ def run(options: Namespace) -> Exit:
     if options.kubeconfig and options.cutover:
         message = "a mirror of an API server cannot be cut over"
         raise CommandError(message, "Mirror the cluster's etcd to migrate it.", Exit.USAGE)
-    connect(options).connection.close()  # fail now, because a mirror retries once it runs
     if options.status:
         return status(options)
     if options.kubeconfig:
@@ -145,6 +151,7 @@ def run(options: Namespace) -> Exit:
     # Other commands import this module too, and should neither need gRPC nor wait for it.
     from storectl.etcd.client import shown
 
+    check_connection(options)
     options.destination = destination(options)
     (copy if options.source else change)(options, shown(options.destination))
     return Exit.OK
