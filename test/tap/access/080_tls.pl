@@ -132,7 +132,7 @@ is( $one->safe_psql('postgres', q{
 		SELECT count(*) FROM pg_proc p
 		WHERE pronamespace IN ('store'::regnamespace, 'store_internal'::regnamespace)
 			AND has_function_privilege('store_peer', p.oid, 'EXECUTE')}),
-	'19', 'nor call anything but what members call');
+	'18', 'nor call anything but what members call');
 
 sub is_refused
 {
