@@ -292,14 +292,13 @@ for my $call (@calls)
 }
 is_deeply(\@trapped, [ @calls[ 0 .. 2 ] ], 'the traps work, and no call of the store meets one');
 
-# The overload of patch() and three signatures of 0.2 are inlined, so their calls are not counted.
 ok( $node->poll_query_until('postgres', q{SELECT string_agg(proname, ' ' ORDER BY proname)
 		FROM pg_proc p
 		WHERE pronamespace::regnamespace::text ~ '^store' AND prorettype <> 'trigger'::regtype
 			AND pg_stat_get_function_calls(oid) IS NULL},
-		'detach force_new_cluster history_start join keep_identity patch raft_admit'
+		'detach force_new_cluster join keep_identity raft_admit'
 		  . ' raft_approve_repair raft_evict raft_pledge raft_receive raft_stream'
-		  . ' recover_without_quorum rejoin restore_as_new_cluster retain revision_at'),
+		  . ' recover_without_quorum rejoin restore_as_new_cluster'),
 	'all were called but those that need another member');
 
 done_testing();

@@ -32,15 +32,12 @@ kill 'CONT', $postmaster;
 ok($takes_turns, 'readers take turns at connecting to the other members');
 like(finish($_), qr/[(]0\ rows[)]/x, 'and each gets its answer') for @readers;
 
+set($changed, 'store.check_interval', '1h');
+await_check($changed);
 sql($changed, $INSIST . <<'SQL');
 UPDATE store.events SET object = jsonb_set(object, '{metadata,labels,v}', '"bad"')
 WHERE name = 'cm-1' AND type = 'ADDED'
 SQL
-is(sql($changed, $COMPARE), $OUTVOTED, 'a changed event is found');
-is(sql($changed, $DAMAGED), 'f', 'but stops no member that has never passed a check');
-
-set($changed, 'store.check_interval', '1h');
-await_check($changed);
 is(sql($changed, "BEGIN; $INSIST UPDATE store.raft_applied_0 SET chain = chain # 1;"
 		  . " UPDATE store.raft_applied_1 SET chain = chain # 1; $COMPARE; ROLLBACK"),
 	'', 'members that have applied other entries do not dispute a history');

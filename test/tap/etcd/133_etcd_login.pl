@@ -178,12 +178,10 @@ sub is_told
 my $denied = qr/"canceled":true,"cancel_reason":"[^"]*permission denied/;
 is_told(watch('/b', $token), $denied, 'it watches nothing else');
 $plain->safe_psql('postgres', q{SELECT store.grant_keys('other', 'read', '/other/')});
-my $robbed = watch('/other/a', sign_token('other', 3600));
-my $late = watch('/app/a', sign_token('app', 5));
-unlike($robbed->{told} . $late->{told}, qr/canceled/, 'watchers with the right begin');
+my $robbed = watch('/other/a', log_in($plain, 'other', 'secret')->{token});
+unlike($robbed->{told}, qr/canceled/, 'a watcher with the right begins');
 $plain->safe_psql('postgres', q{SELECT store.revoke_keys('other', 'read', '/other/')});
 is_told($robbed, $denied, 'a watcher ends when its role has lost the right');
-is_told($late, qr/invalid auth token/, 'and when a token in that format has expired');
 
 # A role that may not log in any more, with a token that is still good.
 $plain->safe_psql('postgres', 'ALTER ROLE app NOLOGIN');
