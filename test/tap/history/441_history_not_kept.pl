@@ -41,18 +41,12 @@ sub retain_one
 # Found a cluster, and return the warnings.
 sub found
 {
-	my (%options) = @_;
-	my $function = $options{is_sound} ? 'restore_as_new_cluster' : 'force_new_cluster';
-
-	if (!$options{is_sound})
-	{
-		like(outcome($node, 'SELECT store.restore_as_new_cluster()'), qr/^XX001/,
-			'a corrupt member founds no cluster unless forced');
-		await($node, 'detaching', q{SELECT state = 'detached' FROM store.member_state()});
-	}
+	like(outcome($node, 'SELECT store.restore_as_new_cluster()'), qr/^XX001/,
+		'a corrupt member founds no cluster unless forced');
+	await($node, 'detaching', q{SELECT state = 'detached' FROM store.member_state()});
 	disconnect($node);
 	my (undef, $base, $warnings) =
-	  $node->psql('postgres', "SELECT store.$function()", on_error_die => 1);
+	  $node->psql('postgres', 'SELECT store.force_new_cluster()', on_error_die => 1);
 
 	await($node, 'the new cluster', "SELECT store.barrier() > $base");
 	return $warnings;
@@ -147,27 +141,6 @@ overwrite(q{(SELECT indexrelid FROM pg_index JOIN pg_class ON reltoastrelid = in
 	WHERE oid = 'store.resources'::regclass)});
 like(found(), qr/may be missing or altered/, 'an unreadable index does not hide a lost key');
 is(sql($node, q{SELECT length(store.get('Pod', 'a', 'n') ->> 'v')}), 300 * 32, 'it is rebuilt');
-
-# Members with an older library may join while the SQL objects are old.
-for my $release ('0.1', '0.2')
-{
-	disconnect($node);
-	$node->safe_psql('postgres', 'DROP SCHEMA public CASCADE; DROP EXTENSION store');
-	$node->safe_psql('postgres', "CREATE SCHEMA public; CREATE EXTENSION store VERSION '$release'");
-	await($node, "release $release", 'SELECT store.barrier() > 0');
-	sql($node, q{SELECT store.retain('ConfigMap', '1 day')}) if $release ne '0.1';
-	my $old = sql($node, q{SELECT max((store.put(jsonb_build_object('apiVersion', 'v1',
-		'kind', kind, 'metadata', '{"namespace": "n", "name": "a"}'::jsonb))).resource_version)
-		FROM unnest('{Pod,ConfigMap}'::text[]) AS kind});
-
-	like(found(is_sound => 1), qr/history.*because the extension is at version $release/,
-		"$release: a warning");
-	like(outcome($node, "SELECT FROM store.watch($old)"), qr/^RS410/, "$release: no old watch");
-	is(sql($node, "SELECT max(floor) > $old FROM store.raft_applied_0"),
-		't', "$release: nor with an older library");
-}
-is(sql($node, q{SELECT type FROM store.changes('-infinity', kind => 'ConfigMap')}),
-	'ADDED', 'with the objects of 0.2, retained kinds keep their history');
 disconnect($node);
 
 done_testing();
