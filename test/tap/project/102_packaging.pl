@@ -45,7 +45,7 @@ is_deeply(
 		sort "$folder{bindir}/store-etcd", "$folder{pkglibdir}/store.so",
 		"$folder{sharedir}/extension/store.control",
 		map { m{/(store[^/]+\.sql)$} ? "$folder{sharedir}/extension/$1" : () }
-		  glob("$top/sql/*.sql")
+		  glob("$top/sql/{,migration/}*.sql")
 	],
 	'DESTDIR has the program, the library, the control file and the scripts');
 

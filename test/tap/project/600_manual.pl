@@ -48,7 +48,9 @@ sub table_rows
 	return @rows;
 }
 
-my @hooks = uniq grep { !/^prev_/ } $sources =~ /^\t+(\w+_hook\w*) = /mg;
+# A hook that PostgreSQL has renamed is defined by its former name, too.
+my @hooks = uniq grep { !/^prev_/ } ($sources . slurp_file("$top/src/base/compat.h")) =~
+  /^(?:\t+|\tINSTALL\(|\#define \w+_hook\t+)(\w+_hook\w*)(?: = |, |$)/mg;
 is_deeply(
 	[ sort map { /`(.+?)`/g } table_rows('Hooks') ],
 	[ sort @hooks ],
