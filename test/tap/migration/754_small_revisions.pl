@@ -3,7 +3,6 @@
 use strict;
 use warnings;
 
-use Installation;
 use PostgreSQL::Test::Utils;
 use Releases;
 use StoreCluster;
@@ -30,8 +29,11 @@ sub put
 sub save
 {
 	my ($node, $name) = @_;
+	my @command = (qw(snapshot save), "$top/$name", dsn($node));
+	my $released = Releases::sources('0.3') . '/contrib/storectl/bin/storectl';
 
-	return succeeds([ qw(snapshot save), "$top/$name", dsn($node) ], "save $name");
+	return succeeds(\@command, "save $name") if $node == $new;
+	return is((capture($released, @command))[0], 0, "the storectl of 0.3 saves $name");
 }
 
 sub empty
@@ -104,16 +106,14 @@ my $high = put($old);
 cmp_ok($high, '>', $HIGH, 'a store of 0.3 is above the limit');
 is(seen_with(cluster_id($old)), $HIGH, 'which a certificate directory shows');
 mkdir "$top/both";
-my $released = Releases::sources('0.3') . '/contrib/storectl/bin/storectl';
-is((capture($released, qw(snapshot save), "$top/both/high.snapshot", dsn($old)))[0],
-	0, 'the storectl of 0.3 saves it');
+save($old, 'both/high.snapshot');
 cmp_ok(restore('both/high.snapshot'), '>', $high, 'its backup keeps rising');
 is(seen_with(cluster_id($new)), $HIGH, 'and the new ID shows that');
 $high = put($new);
 link "$top/low.snapshot", "$top/both/low.snapshot";
 cmp_ok(restore('both/low.snapshot'), '>', $high, 'so does an older backup in the same directory');
 
-Installation::change($old, undef);
+Releases::migrate($old);
 $old->poll_query_until('postgres', 'SELECT store.barrier() > 0');
 $high = put($old);
 empty($old);
