@@ -11,6 +11,7 @@
 #include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <unistd.h>
@@ -522,7 +523,11 @@ fault_clock(int node, Random *random)
 {
 	static const int seconds[] = {1, 10, 120, 3600, 86400, 31536000};
 	int64_t		step = seconds[random_int(random, 0, 5)];
+	const char *assertions = getenv("TORTURE_ASSERTIONS");
 
+	/* PostgreSQL's checkpointer fails an assertion if the clock goes back by more than 24 days. */
+	if (assertions != NULL && strcmp(assertions, "on") == 0 && step > 10 * 86400)
+		step = 10 * 86400;
 	orders[node]->clock_step_us = (random_one_in(random, 2) ? step : -step) * 1000000;
 	(void) wait_in_phase(PHASE_TROUBLE, random_int(random, 500, 8000));
 	orders[node]->clock_step_us = 0;

@@ -56,6 +56,8 @@ my $cluster = EtcdCluster->new(shim => 1, conf => \&configuration);
 my @nodes = map { $_->data_dir . '=' . $_->connstr('postgres') . ' user=postgres' } $cluster->nodes;
 my $bindir = $cluster->{nodes}[0]->config_data('--bindir');
 my $output = '';
+local $ENV{TORTURE_ASSERTIONS} =
+  $cluster->{nodes}[0]->safe_psql('postgres', 'SHOW debug_assertions');
 
 # Two pairs of certificate and key, for the nemesis to exchange.
 $cluster->certify('spare');
