@@ -112,8 +112,8 @@ is_deeply($json->{items}[0]{data}, { $TEXT => $TEXT }, 'JSON is exact');
 ok((grep { ($_->{new_value} // '') eq $TEXT } @{ decode_json(
 	harmless(qw(storectl history cm/m --json))) }), 'also in the history');
 my $yaml = harmless(qw(storectl get cm -o yaml));
-my $read = harmless(qw(storectl apply --dry-run -o json -f -), \$yaml);
-is_deeply(decode_json($read)->{data},
-	{ $TEXT => $TEXT }, 'YAML is exact');
+my (undef, $read) = capture('/usr/bin/python3', '-c',
+	'import json, sys, yaml; print(json.dumps(yaml.safe_load(sys.stdin.buffer)))', \$yaml);
+is_deeply(decode_json($read)->{items}[0]{data}, { $TEXT => $TEXT }, 'YAML is exact');
 
 done_testing();
