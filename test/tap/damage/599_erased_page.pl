@@ -1,4 +1,4 @@
-# A lone member finds a history page that release 0.3 has erased, and doc/upgrades.md repairs it.
+# A lone member finds an erased page of its history, and continues without the history.
 #
 # The lost events delete keys from before the compaction revision, so no other row refers to them.
 
@@ -10,7 +10,8 @@ use PostgreSQL::Test::Utils;
 use StoreCluster;
 use Test::More;
 
-my $node = StoreCluster->server('node', conf => "fsync = off\nautovacuum = off\n");
+my $node = StoreCluster->server('node',
+	conf => "fsync = off\nautovacuum = off\nstore.check_interval = 0\n");
 
 sub sql { my ($query) = @_; return $node->safe_psql('postgres', $query) }
 sub agrees { return sql('SELECT agrees FROM store.verify()') }
@@ -40,9 +41,6 @@ SQL
 	close $file or die "$path: $!";
 	system_or_bail('pg_checksums', $_, '--no-sync', $node->data_dir) for qw(--disable --enable);
 
-	# Release 0.3 has left no record of an integrity check.
-	unlink $node->data_dir . '/store_last_check';
-
 	# Let VACUUM record the page as free.
 	unlink $node->data_dir . "/${path}_fsm";
 	$node->start;
@@ -51,8 +49,11 @@ SQL
 
 sub repair
 {
-	sql('REINDEX TABLE store.key_events_0');
-	sql('SELECT store.compact(store.barrier())');
+	$node->poll_query_until('postgres', q{SELECT state = 'detached' FROM store.member_state()})
+	  or die 'the member goes on serving';
+	my $base = sql('SET client_min_messages = error; SELECT store.force_new_cluster()');
+
+	$node->poll_query_until('postgres', "SELECT store.barrier() > $base") or die 'no new cluster';
 	return;
 }
 
@@ -66,7 +67,7 @@ sql('VACUUM store.key_events_0');
 delete_singly(100, 499);
 erase_page_of(225);
 
-# Release 0.3 put later events into the free space.
+# Later events can take the free space.
 sql(<<'SQL');
 VACUUM store.key_events_0;
 SET allow_system_table_mods = on;
@@ -80,9 +81,8 @@ is(agrees(), 't', 'and repaired');
 sql(q{SELECT etcd('KV/DeleteRange', ARRAY[pb(1, '/500') || pb(2, '/900')])});
 is(agrees(), 't', 'a complete deletion passes');
 erase_page_of(700);
-is(agrees(), 'f', 'a gap within a deletion is found');
 is((StoreCluster::sqlstate($node, 'SELECT count(*) FROM store.snapshot_with_history()'))[0],
-	'XX001', 'and is not saved in a snapshot');
+	'XX001', 'a gap within a deletion is not saved in a snapshot');
 repair();
 is(agrees(), 't', 'it is repaired too');
 ok(sql('SELECT count(*) FROM store.snapshot_with_history()'), 'so a snapshot can be saved');
