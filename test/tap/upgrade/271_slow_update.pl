@@ -26,8 +26,8 @@ DO $$
 BEGIN
 	ALTER EXTENSION store UPDATE;
 	LOCK store.resources;
-	WHILE NOT EXISTS (SELECT FROM pg_locks WHERE waitstart < clock_timestamp() - interval '3 s'
-		AND relation = 'store.resources'::regclass AND mode = 'RowExclusiveLock')
+	-- A worker can meet one of the update's own locks before that one.
+	WHILE NOT EXISTS (SELECT FROM pg_locks WHERE waitstart < clock_timestamp() - interval '3 s')
 	LOOP
 		PERFORM pg_sleep(0.1);
 	END LOOP;
