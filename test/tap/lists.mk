@@ -13,10 +13,10 @@ tap_files = $(strip $(foreach number,$(1),\
 	$(foreach path,$(TAP_ALL),$(if $(findstring /$(number)_,$(path)),$(path)))))
 
 # Plain "scripts/check" runs these: the short files, and the main ones of each topic.  Together they
-# take about 10 minutes on 2 cores.
+# take about 10 minutes on 2 cores.  None builds an earlier release, so all run on PostgreSQL 19.
 TAP_QUICK = $(call tap_files, \
 	001 002 003 004 005 008 009 010 011 012 013 014 016 032 040 043 050 073 080 087 088 100 \
-	101 102 111 113 114 120 130 134 135 140 152 168 170 171 172 182 183 190 191 193 200 212 \
+	101 102 111 113 114 120 130 134 135 140 152 170 171 182 183 190 191 193 200 212 \
 	221 241 260 300 311 313 330 332 340 342 343 344 345 346 350 351 354 356 359 360 361 362 \
 	363 364 365 369 370 371 410 431 452 462 511 512 520 540 542 550 551 560 561 572 582 586 \
 	592 594 597 598 599 600 602 606 614 660 702 730 732 734 739)

@@ -29,8 +29,9 @@ SQL
 sql('ALTER ROLE plain SET ' . join('.', ('a' x 40) x 2) . ' = 1');
 my $original = RoleSettings::all($node);
 my ($statements, $undo) = map { export($_) } qw(statement undo);
+my $escapes = $node->pg_version < 19 ? 'SET standard_conforming_strings = off;' : '';
 
-for my $session ('', 'SET search_path = traps, pg_catalog; SET standard_conforming_strings = off;')
+for my $session ('', "SET search_path = traps, pg_catalog; $escapes")
 {
 	sql("$session $undo");
 	is(sql('SELECT count(*) FROM pg_db_role_setting'), 0, 'undo resets all settings');

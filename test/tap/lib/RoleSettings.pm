@@ -5,8 +5,6 @@ package RoleSettings;
 use strict;
 use warnings;
 
-our $ODD = qq{"o'dd ""%s\$\$\\\n;"};
-
 # Return SQL that makes the current session's text the default of a role.
 sub from_current
 {
@@ -22,14 +20,16 @@ sub create
 {
 	my ($node) = @_;
 	my $tail = 'CREATE/**/ROLE/**/intruder';
+	my $break = $node->pg_version < 19 ? "\n" : '';    # later versions refuse it in a name
+	my $odd = qq{"o'dd ""%s\$\$\\$break;"};
 
 	$node->safe_psql(
 		'postgres', join "\n",
-		map({ "CREATE ROLE $_; SELECT store.grant_read(\$r\$$_\$r\$);" } qw(pasted plain), $ODD),
+		map({ "CREATE ROLE $_; SELECT store.grant_read(\$r\$$_\$r\$);" } qw(pasted plain), $odd),
 		from_current('pasted', 'search_path', "a;$tail"),
 		from_current('pasted', 'local_preload_libraries', "a; $tail; --\"", 'IN DATABASE postgres'),
-		from_current($ODD, 'search_path', q{Traps ,"it's\\",pg_catalog,%s}, 'IN DATABASE postgres'),
-		from_current($ODD, 'local_preload_libraries', ''),
+		from_current($odd, 'search_path', q{Traps ,"it's\\",pg_catalog,%s}, 'IN DATABASE postgres'),
+		from_current($odd, 'local_preload_libraries', ''),
 		<<'SQL');
 SET ROLE plain;
 ALTER ROLE plain SET search_path = "$user", "a;b", public;

@@ -36,12 +36,15 @@ sql(<<'SQL');
 SET ROLE owner;
 CREATE FUNCTION quote_ident(text) RETURNS text LANGUAGE sql AS $$CREATE ROLE intruder; SELECT ''$$;
 ALTER DATABASE postgres SET search_path = public, pg_catalog;
-ALTER DATABASE postgres SET standard_conforming_strings = off;
 ALTER DATABASE postgres SET client_encoding = SJIS;
 ALTER DATABASE postgres SET quote_all_identifiers = on;
 ALTER DATABASE postgres SET transform_null_equals = on;
 SQL
-my $role = "a\\'\"%s\n\xe3\x81\x82\\";
+
+# PostgreSQL 19 has neither this setting nor line breaks in the names of roles.
+my $break = $node->pg_version < 19 ? "\n" : '';
+sql('ALTER DATABASE postgres SET standard_conforming_strings = off') if $break;
+my $role = "a\\'\"%s$break\xe3\x81\x82\\";
 succeeds([ 'grant', "$role 2", qw(read --create -n), $role ], "grant, with the owner's defaults");
 is( sql(q{SELECT encode(convert_to(rolname || namespace, 'UTF8'), 'hex')
 		FROM pg_roles JOIN store.grants ON role = rolname}),
