@@ -211,7 +211,11 @@ $node->reload;
 $listener = session('postgres', 'LISTEN "store/key"');
 my $foreign = session('stranger', '\c elsewhere', 'LISTEN store', 'BEGIN', 'SELECT 1');
 my $neighbor = session('stranger', 'LISTEN anything', 'BEGIN', 'SELECT 1');
-my $idle = session('postgres', 'LISTEN "store.Other"', 'BEGIN', 'SELECT 1');
+my $idle = session('postgres', 'LISTEN "store.Pod"', 'BEGIN', 'SELECT 1');
+
+# On PostgreSQL 19, only a listener with a pending notification holds back the queue.
+$node->safe_psql('elsewhere', 'NOTIFY store');
+sql('NOTIFY anything');
 sql(q{SELECT count(store.put(jsonb_build_object('apiVersion', 'v1', 'kind', 'Pod', 'metadata',
 	jsonb_build_object('name', repeat('long-', 40) || i)))) FROM generate_series(1, 300) AS i});
 $node->poll_query_until('postgres', q{SELECT count(*) = 0 FROM pg_stat_activity
