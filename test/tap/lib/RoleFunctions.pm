@@ -9,7 +9,7 @@ use warnings;
 my %FUNCTIONS = (
 	lead => [ 'lease', q{'a', 'b'} ], resign => [ 'lease', q{'a', 'b'} ],
 	take_lease => [ 'lease', q{'a', 'b', 1, 'c', 0} ],
-	garbage => [ 'garbage', q{'{}', 1} ], deletion_of => [ 'garbage', q{'a'} ],
+	deletion_of => [ 'garbage', q{'a'} ],
 	register => [ 'write', q{'{}'} ], admit => [ 'admin', q{'ConfigMap', 'no.such_function'} ],
 	(map { $_ => [ 'monitor', '' ] } qw(node_status member_status copy_status health stat_get_raft
 		stat_get_peers stat_get_apply stat_get_requests stat_get_latency stat_get_watch
